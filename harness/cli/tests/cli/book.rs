@@ -49,6 +49,33 @@ fn essay(source: &str) -> String {
     text.replace("\n#", "\n##")
 }
 
+/// The pictures of a system as Markdown, with the normal case first. `.ci/run pictures` draws them.
+fn pictures(system: &str) -> Vec<String> {
+    let file = format!("systems/pictures/{system}.toml");
+    let text = fs::read_to_string(root().join(&file))
+        .unwrap_or_else(|_| panic!("{system} has no picture: add {file}; see docs/development/extending.md"));
+    let mut pictures = Vec::from_iter(toml::from_str::<toml::Table>(&text).unwrap());
+    pictures.sort_by_key(|(name, _)| name != "normal");
+    assert!(pictures.first().is_some_and(|(name, _)| name == "normal"), "{file} has no picture `normal`");
+    let image = |(name, picture): &(String, toml::Value)| {
+        let image = format!("pictures/{system}-{name}.svg");
+        let is_drawn = root().join("docs/systems").join(&image).exists();
+        assert!(is_drawn, "{image} is missing: run `UPDATE_DOCS=1 .ci/run pictures`");
+        format!("![{}]({image})", picture["title"].as_str().unwrap())
+    };
+    pictures.iter().map(image).collect()
+}
+
+/// Puts the first picture after the first paragraph of an essay, and the others after its protocol.
+fn with_pictures(essay: &str, pictures: &[String]) -> String {
+    let (summary, rest) = essay.split_once("\n\n").unwrap();
+    let protocol = rest.find("## The protocol");
+    let end = protocol.and_then(|start| Some(start + rest[start..].find("\n\n## ")?)).unwrap_or(rest.len());
+    let mut parts = vec![summary, &pictures[0], &rest[..end]];
+    parts.extend(pictures[1..].iter().map(String::as_str));
+    parts.join("\n\n") + &rest[end..]
+}
+
 fn page(system: &SystemInfo, chapter: &str) -> String {
     let SystemInfo { name, family, summary, paper, nodes, .. } = system;
     let folder = format!("systems/{family}/src/{chapter}");
@@ -65,6 +92,7 @@ fn page(system: &SystemInfo, chapter: &str) -> String {
             "This is {summary}. It shares its code with [`{chapter}`]({chapter}.md), whose page explains both.\n\nSource: {paper}."
         )
     };
+    let essay = with_pictures(&essay, &pictures(name));
     let mut page = format!(
         "<!-- Generated from {folder}; see CONTRIBUTING.md. -->\n\n# {name}\n\n{essay}\n\n\
          ## Try it\n{script}\n\n\

@@ -12,8 +12,7 @@
 //!
 //! # The protocol
 //!
-//! A *job manager* coordinates the job, and a second one stands by. *Task managers* do the work. An input log
-//! holds the records, and a store holds snapshots and output.
+//! A *job manager* coordinates the *task managers*, and a second one stands by.
 //!
 //! One job runs. It counts the records of each key, and groups them into windows by *event time*, the
 //! timestamp in each record. The job runs as several parallel *subtasks*. Each has a *source* that reads
@@ -32,21 +31,20 @@
 //! receiver grants a *credit* for each free buffer, and the sender may send only as much as it has credits
 //! for. So a slow operator slows the sources down. `channel.rs`
 //!
-//! A *checkpoint* is a snapshot of the whole job. Each source notes its offsets in the log, and puts a
-//! marker, the *barrier*, into all its channels. When an operator reads a barrier, it stops reading that
-//! channel until the barrier has arrived on all its other channels. This is called *alignment* (2015, 4.2).
-//! The operator's state then reflects exactly the records before the noted offsets. It writes that state in
-//! the background, and continues. `gate.rs`
+//! A *checkpoint* is a snapshot of the whole job. Each source notes its offsets in the log when it sends a
+//! *barrier*. When an operator reads a barrier, it stops reading that channel until the barrier has arrived
+//! on all its other channels. This is called *alignment* (2015, 4.2). The operator's state then reflects
+//! exactly the records before the noted offsets. It writes that state in the background, and continues.
+//! `gate.rs`
 //!
 //! An operator's watermark is the lowest watermark of its inputs that are not idle. When it reaches the end
 //! of a window, the operator emits that window. A record that arrives for the window afterwards is *late*,
 //! and is reported separately. `operator.rs`
 //!
-//! The sink commits in two phases, so that readers never see output that a recovery would produce again. At a
-//! barrier, it writes its output to a pending file. When all subtasks have acknowledged, the job manager
-//! records the checkpoint in the store and notifies them. Only then does a sink move its pending files to the
-//! output. A notification can be lost, so each one also commits the files of earlier checkpoints, and
-//! recovery repeats the commit. `subtask.rs`
+//! The sink commits in two phases, so that readers never see output that a recovery would produce again. It
+//! moves its pending files to the output only when the job manager has recorded the checkpoint in the store,
+//! and has notified it. A notification can be lost, so each one also commits the files of earlier
+//! checkpoints, and recovery repeats the commit. `subtask.rs`
 //!
 //! After any failure, the job manager starts a new *execution* of all subtasks from the latest checkpoint. It
 //! changes the number of subtasks in the same way: key groups and splits go to their new owners. A
@@ -84,8 +82,8 @@
 //!
 //! # Try it
 //!
-//! A record has a key and a time. The job counts each exactly once, also across the death of a task manager.
-//! The last record moves the watermark, which closes the window of the others.
+//! A record has a key and a time. Each counts once, although a task manager dies. The last record moves the
+//! watermark, which closes the window of the others.
 //!
 //! ```sh
 //! rashomon shell flink <<'END'

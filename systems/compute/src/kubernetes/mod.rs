@@ -22,16 +22,15 @@
 //! `objects.rs`
 //!
 //! **List and watch.** A client lists the objects once, and then receives their changes. Servers keep only
-//! recent changes, so a client that falls behind gets a new list. Two *API servers* watch the store, and keep
-//! a cache of it. All other nodes watch an API server. A consistent read asks the store for its revision, and
-//! waits until the cache has reached it. `watch.rs`, `api_server.rs`, `informer.rs`
+//! recent changes, so a client that falls behind gets a new list. Two *API servers* keep a cache of the store
+//! for all other nodes. A consistent read asks the store for its revision, and waits until the cache has
+//! reached it. `watch.rs`, `api_server.rs`, `informer.rs`
 //!
 //! **Managers** compete for a *lease*, an object in the store that its holder must keep renewing. The holder
 //! runs the scheduler and the controllers. The lease only avoids duplicate work. The store still accepts late
 //! writes of a former holder, so safety must come from the revisions. `manager.rs`
 //!
-//! **Controllers** each compare one kind of desired state with the existing pods, and write the next step
-//! towards it. `controllers.rs`
+//! **Controllers** each compare one kind of desired state with the existing pods. `controllers.rs`
 //!
 //! | controller  | does                                                                                       |
 //! |-------------|--------------------------------------------------------------------------------------------|
@@ -47,9 +46,9 @@
 //! as used until its cache shows the result. Otherwise it could give the same room to two pods.
 //! `scheduler.rs`
 //!
-//! **A kubelet** is the agent on a worker node. It runs the pods that are bound to its node, and reports
-//! their state. Deletion is *graceful*: a controller only marks the pod, and the kubelet removes it once it
-//! has stopped. Until then its name is taken, so a stateful set cannot create its successor. `kubelet.rs`
+//! **A kubelet** is the agent on a worker node. Deletion is *graceful*: a controller only marks the pod, and
+//! the kubelet removes it once it has stopped. Until then its name is taken, so a stateful set cannot create
+//! its successor. `kubelet.rs`
 //!
 //! # What must hold
 //!
@@ -60,9 +59,9 @@
 //! | `one-per-ordinal` | a stateful pod starts only after its predecessor has ended     |
 //! | `endpoints-ready` | once the faults are over, the endpoints are the ready pods     |
 //!
-//! Three things look like bugs, but are allowed. A service may temporarily have extra replicas. A stateful
-//! pod is not replaced while its node is unreachable, because it may still be running. And a late binding
-//! from a former scheduler may assign more to a node than fits, in which case the kubelet rejects a pod.
+//! The following is allowed. A service may temporarily have extra replicas. A stateful pod is not replaced
+//! while its node is unreachable, because it may still be running. And a late binding from a former scheduler
+//! may assign more to a node than fits, in which case the kubelet rejects a pod.
 //!
 //! # What is left out
 //!
@@ -81,8 +80,7 @@
 //!
 //! # Try it
 //!
-//! You declare how many replicas an app has, and controllers make it so. They replace the pod of a dead
-//! node, and roll out a new version.
+//! Controllers replace the pod of a dead node, and roll out a new version.
 //!
 //! ```sh
 //! rashomon shell kubernetes <<'END'

@@ -14,29 +14,27 @@
 //!
 //! # The protocol
 //!
-//! A *master* schedules the tasks, and a second master stands by. *Workers* run them, one task in each of
-//! their few *slots*. A *store* holds the input and output files, and can rename files atomically. A client
-//! may safely submit the same job twice, but a different job with the same id is refused.
+//! One *master* schedules the tasks, and another stands by. *Workers* run one task in each of their few
+//! *slots*. The *store* can rename files atomically. A client may safely submit the same job twice, but a
+//! different job with the same id is refused.
 //!
-//! A *map task* reads one part of the input, a *split*, and turns it into rows with keys. It merges rows with
-//! equal keys to save traffic (the *combiner*, 4.3), and writes one block for each reducer to its local disk.
-//! A *reduce task*, or reducer, fetches its block from every map task, sorts the rows, and reduces each key
-//! (3.1). `batch/worker.rs`, `batch/task.rs`
+//! A *map task* turns one part of the input, a *split*, into rows with keys. It merges rows with equal keys
+//! to save traffic (the *combiner*, 4.3), and writes one block for each reducer to its local disk. A *reduce
+//! task*, or reducer, sorts the rows of its blocks, and reduces each key (3.1). `batch/worker.rs`,
+//! `batch/task.rs`
 //!
-//! Each execution of a task is an *attempt*. The master starts an attempt for each waiting task in a free
-//! slot, preferably on a worker that has the task's input (3.4). Half of the reducers start as soon as the
-//! first map task has completed, so that they can fetch early. They learn later where the other map outputs
-//! are.
+//! Each execution of a task is an *attempt*. The master prefers a worker that has the task's input (3.4).
+//! Half of the reducers start as soon as the first map task has completed, so that they can fetch early. They
+//! learn later where the other map outputs are.
 //!
 //! A slow task gets a *backup* attempt if slots are left (3.6). The master pings the workers. When one is
 //! silent, or a reducer cannot fetch from it, its completed map tasks run again, because their output was on
 //! its disk (3.3). If waiting reducers occupy all slots, these map tasks could never run, so the master stops
 //! one reducer. `master.rs`
 //!
-//! A reduce attempt writes two temporary files, and asks the master for *permission to commit*. One attempt
-//! of each task gets it, and renames its files into the output in one step. Each attempt also keeps a
-//! *counter* of what it has processed. Only the counter of the committed attempt is added to the job's, so
-//! repeated work counts once (4.9). `batch/commit.rs`
+//! One attempt of each reduce task gets *permission to commit*, and renames its two temporary files into the
+//! output in one step. Each attempt also keeps a *counter* of what it has processed. Only the counter of the
+//! committed attempt is added to the job's, so repeated work counts once (4.9). `batch/commit.rs`
 //!
 //! The master regularly writes to the store to show that it is alive. When these writes stop, the standby
 //! takes over with a higher *epoch* number. The store refuses writes of earlier epochs, so the old master can
@@ -50,9 +48,9 @@
 //! | `one-commit` | each partition of the output comes from one execution of its task (3.3) |
 //! | `jobs-end`   | after the faults, one master is active, and every job ends              |
 //!
-//! Clients can see the main guarantee for themselves: the output and the counter equal those of a sequential
-//! run (3.3). The checker `batch` verifies this. It is allowed that tasks run twice, and that a part of the
-//! output is visible before the job succeeds. No guarantee depends on a clock.
+//! The checker `batch` verifies that the output and the counter equal those of a sequential run (3.3). It is
+//! allowed that tasks run twice, and that a part of the output is visible before the job succeeds. No
+//! guarantee depends on a clock.
 //!
 //! A test reproduces section 5.4: with one slow worker, a job takes longer without backup tasks.
 //!
@@ -75,8 +73,7 @@
 //!
 //! # Try it
 //!
-//! A job counts words. It ends with the right result although a worker and the master die, since their tasks
-//! run again.
+//! A job counts words correctly, although a worker and the master die.
 //!
 //! ```sh
 //! rashomon shell mapreduce --workload word-count <<'END'

@@ -14,10 +14,9 @@
 //!
 //! # The protocol
 //!
-//! **Offers** (3.2). The master offers the free resources of an agent to one framework, which answers with
-//! the tasks to launch on them. Offered resources count as allocated, so the offer is *rescinded* (withdrawn)
-//! if the answer takes too long. With a *filter*, a framework declares in advance which offers it can
-//! use (3.5). `master.rs`, `framework.rs`
+//! **Offers** (3.2). Offered resources count as allocated, so an offer is *rescinded* (withdrawn) if the
+//! answer takes too long. With a *filter*, a framework declares in advance which offers it can use (3.5).
+//! `master.rs`, `framework.rs`
 //!
 //! **Dominant resource fairness** (Ghodsi et al., 2011). The *dominant share* of a framework is the largest
 //! fraction that it has of any resource. With 50% of the CPUs and 20% of the memory, it is 50%. The next
@@ -47,8 +46,8 @@
 //! | `one-per-ordinal` | a stateful task starts only after its predecessor has ended  |
 //! | `ledger-balances` | what the allocator counts is in an offer or in a live task   |
 //!
-//! Three things look like bugs, but are allowed. A framework may get the same status update twice. A task
-//! that was reported as unreachable may come back. And a launch fails if its offer was rescinded.
+//! The following is allowed. A framework may get the same status update twice. A task that was reported as
+//! unreachable may come back. And a launch fails if its offer was rescinded.
 //!
 //! # Why a lost task never runs
 //!
@@ -81,8 +80,8 @@
 //!
 //! # Try it
 //!
-//! Tenant 0 fills all 12 CPUs with small replicas. Tenant 1 then wants one replica with 2 CPUs, which is
-//! within its share. The master revokes tasks, and reserves their CPUs until the large replica fits.
+//! Tenant 0 fills all 12 CPUs with small replicas. The master revokes some of them when tenant 1 wants one
+//! replica with 2 CPUs.
 //!
 //! ```sh
 //! rashomon shell mesos <<'END'

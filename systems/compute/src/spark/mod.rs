@@ -8,26 +8,23 @@
 //! computed: its *lineage*. That is enough only if a partition comes out the same the second time.
 //!
 //! This implementation follows Matei Zaharia et al., *Resilient Distributed Datasets* (2012). Stage attempts,
-//! executor epochs, the commit coordinator and the rollback are from Apache Spark. The folder `batch` has the
-//! code that MapReduce uses too.
+//! executor epochs, the commit coordinator and the rollback are from Apache Spark.
 //!
 //! # The protocol
-//!
-//! A *driver* schedules the tasks, *executors* run them and cache their results, and a store holds the input
-//! and the output.
 //!
 //! Each step of a job makes a new RDD, which is divided into partitions. A step has a *narrow* dependency if
 //! each input partition feeds at most one output partition, as in a filter. It has a *wide* dependency if an
 //! input partition feeds several, as in grouping by key (4). A wide dependency needs a *shuffle*, in which
-//! executors exchange rows through files. The driver cuts the lineage into *stages* at the shuffles (5.1).
+//! *executors* exchange rows through files. The *driver* cuts the lineage into *stages* at the shuffles
+//! (5.1).
 //!
 //! A `join` with an earlier job continues that job's lineage, and reuses its shuffle files and cached
 //! partitions. If that lineage is long, old or not repeatable, the join reads the earlier job's output from
 //! the store instead, as a *checkpoint* (5.4). `lineage.rs`
 //!
-//! A task runs the narrow steps of a stage for one partition. It fetches a block of rows from each task of
-//! the previous stage, and reads these blocks in the order in which they arrive. It writes the blocks for the
-//! next stage to the local disk. `batch/worker.rs`, `batch/task.rs`
+//! A task runs the narrow steps of a stage for one partition. It reads the blocks of the previous stage in
+//! the order in which they arrive. It writes the blocks for the next stage to the local disk.
+//! `batch/worker.rs`, `batch/task.rs`
 //!
 //! An executor keeps cached partitions in memory, and evicts from the RDD that was used least recently (5.3).
 //! `cache.rs`
@@ -47,9 +44,8 @@
 //! it discards the output of that stage and of all later stages. If the result stage has begun to commit,
 //! that is impossible, and the job fails.
 //!
-//! A task of the last stage may have several attempts, but the driver's *commit coordinator* lets only one of
-//! them commit its output. Only that attempt adds to the job's *accumulator*, a counter of what was
-//! processed. `batch/commit.rs`
+//! As in MapReduce, only one attempt of a task may commit its output, and add to the job's counter. Spark
+//! calls these parts the *commit coordinator* and an *accumulator*. `batch/commit.rs`
 //!
 //! # What must hold
 //!
@@ -84,9 +80,7 @@
 //!
 //! # Try it
 //!
-//! The first job groups 12 rows by their number modulo 3, and caches the result. An executor dies with its
-//! part of the cache. The second job joins that result, so the driver computes the lost part again from its
-//! lineage.
+//! As in the second picture, an executor dies with a part of the cached result of job 1, which job 2 needs.
 //!
 //! ```sh
 //! rashomon shell spark <<'END'

@@ -9,26 +9,23 @@
 //! container. So the process that starts a container is not the one that has allocated it, and either can
 //! fail in between.
 //!
-//! Here two users, the *tenants*, share the cluster, and each AM keeps the replicas of one app running. The
-//! replicas of a *stateful* app are numbered, and each number (its *ordinal*) must never run twice at the
-//! same time.
+//! The *tenants* and their apps are those of [Mesos](crate::mesos). Each AM keeps the replicas of one app
+//! running.
 //!
 //! # The protocol
 //!
-//! **Requests** (3.2). An AM asks for containers, each with the node that it prefers. Each tenant has a
+//! **Requests** (3.2). A request for a container names the node that the AM prefers. Each tenant has a
 //! *queue* with a guaranteed capacity, and the queue that uses the smallest fraction of its capacity is
 //! served first. A queue may borrow idle capacity. To get that back, the RM *preempts* a container: it asks
 //! the AM to give the container up, and kills it if the AM does not. `scheduler.rs`
 //!
-//! **Reservations.** Preemption alone does not help a large request. Each small container that ends frees too
-//! little for it, so the room would go back to the borrower, forever. Therefore the RM first *reserves* the
-//! node on which the fewest containers must stop. It preempts them one at a time, and allocates nothing there
-//! until the request fits. `../cluster/reservations.rs`
+//! **Reservations.** As in [Mesos](crate::mesos), preemption alone does not help a large request. So the RM
+//! first *reserves* the node on which the fewest containers must stop. It preempts them one at a time, and
+//! allocates nothing there until the request fits. `../cluster/reservations.rs`
 //!
 //! **Late binding** (3.3). The AM decides what to run in a container only when it has one. It first stores
-//! this decision in a durable *registry*, so that its successor can find the container. Then it asks the node
-//! to start the container, and presents a *token* as proof that the RM has allocated it.
-//! `application_master.rs`
+//! this decision in a durable *registry*, so that its successor can find the container. A *token* proves to
+//! the node that the RM has allocated the container. `application_master.rs`
 //!
 //! **A node manager** (3.4) runs on each worker node. It starts a container once for each valid token. Its
 //! heartbeats report each container until the RM confirms that the AM knows how it ended. `node_manager.rs`
@@ -52,8 +49,8 @@
 //! | `one-per-ordinal` | a stateful container starts only after its predecessor has ended  |
 //! | `ids-unique`      | no two allocations have the same container id                     |
 //!
-//! Three things look like bugs, but are allowed. A queue may use more than its capacity by borrowing. The end
-//! of a container may be reported twice. And two attempts of an AM may run at the same time.
+//! The following is allowed. A queue may use more than its capacity by borrowing. The end of a container may
+//! be reported twice. And two attempts of an AM may run at the same time.
 //!
 //! # What is left out
 //!
@@ -75,9 +72,8 @@
 //!
 //! # Try it
 //!
-//! Tenant 0 fills all 16 CPUs with small replicas and their application master. Tenant 1 then wants one
-//! replica with 2 CPUs, which is within its share. The scheduler preempts containers, and reserves their
-//! CPUs until the large replica fits.
+//! Tenant 0 fills all 16 CPUs with small replicas and their application master. The scheduler preempts some
+//! of them when tenant 1 wants one replica with 2 CPUs.
 //!
 //! ```sh
 //! rashomon shell yarn <<'END'

@@ -2,11 +2,8 @@
 //!
 //! # The problem
 //!
-//! Several nodes must choose one of the values that are proposed to them, although messages are lost, delayed
-//! and repeated, and nodes stop and restart. Only one value may be chosen, and it must be a proposed value.
-//! No node may believe that a value is chosen unless it really is (2.1).
-//!
-//! A service that survives the failure of some nodes makes such a choice for each position in a log of
+//! [The Synod](crate::synod) lets nodes choose one value, although messages are lost and nodes restart. A
+//! service that survives the failure of some nodes makes such a choice for each position in a log of
 //! commands. Every node then applies the same commands in the same order (3).
 //!
 //! The implementation follows Leslie Lamport, *Paxos Made Simple* (2001); section numbers without a title are
@@ -16,37 +13,25 @@
 //!
 //! # The protocol
 //!
-//! Every node plays three roles. As a *proposer* it suggests values, as an *acceptor* it votes on them, and
-//! as a *learner* it finds out which value was chosen. A *quorum* is a majority of the acceptors.
+//! As in the Synod, every node is a *proposer*, an *acceptor* and a *learner*. A *quorum* is a majority of
+//! the acceptors.
 //!
-//! Each position of the log is a *slot*, and its value is chosen by the two-phase algorithm that
-//! [`synod`](crate::synod) explains. The Synod runs both phases for every value. Multi-Paxos runs phase 1
-//! once for all future slots, so a stable leader needs only phase 2 for each command.
+//! Each position of the log is a *slot*. The Synod runs both of its phases for every value, and Multi-Paxos
+//! runs phase 1 once for all future slots.
 //!
-//! A node that receives nothing from a leader for a while begins a *ballot*, an attempt to become leader. The
-//! ballot's number consists of a counter and the node's name, so two nodes never use the same number. In
-//! phase 1, the node asks the acceptors to promise that they accept nothing below this ballot, for all slots
-//! at once, and to report what they have accepted so far. Two competing nodes can keep interrupting each
-//! other with higher ballots, so timeouts are random and grow with every lost ballot. `proposer.rs`
+//! A node that receives nothing from a leader for a while begins a *ballot*, an attempt to become leader. Two
+//! competing nodes can keep interrupting each other with higher ballots, so timeouts are random and grow with
+//! every lost ballot. `proposer.rs`
 //!
-//! When a quorum has promised, the proposer is the leader and starts phase 2: it asks the acceptors to accept
-//! values. A reported value may already be chosen. So for each reported slot, the leader proposes the value
-//! that was accepted in the highest ballot. It fills the gaps between these slots with no-ops, and uses the
-//! following slots for the requests of clients, including reads.
+//! For each slot that the promises of a quorum report, the new leader proposes the value that was accepted in
+//! the highest ballot. It fills the gaps between these slots with no-ops, and uses the following slots for
+//! the requests of clients, including reads. A repeated command runs once, as in [Raft](crate::raft).
+//! `leader.rs`
 //!
-//! Each request carries a session id and a sequence number. If a client repeats a command, it gets the stored
-//! answer, and the command does not run twice. `leader.rs`
-//!
-//! An acceptor keeps its promise and what it accepted on disk, and informs every learner about what it
-//! accepts. `acceptor.rs`
-//!
-//! A learner knows that a value is chosen when a quorum has accepted it in the same ballot. The leader's
-//! heartbeats say up to which slot values are chosen, so a node that missed a value can ask for it. Every
-//! node applies the chosen values in the order of the slots; the leader then answers the client.
-//!
-//! From time to time a node persists a snapshot of its state, and discards old values and its *votes*, the
-//! records of what it accepted. A node that asks for discarded slots gets the snapshot instead, in chunks.
-//! `learner.rs`
+//! The leader's heartbeats say up to which slot values are chosen, so a node can ask for a value that it has
+//! missed. From time to time a node persists a snapshot of its state, and discards old values and its
+//! *votes*, the records of what it accepted. A node that asks for discarded slots gets the snapshot instead,
+//! in chunks. `learner.rs`
 //!
 //! # What must hold
 //!
@@ -67,15 +52,11 @@
 //! | `applied-in-order`      | a node applies the slots in order, and its state never goes back      | 3        |
 //! | `progress-is-kept`      | a node applies what it has learned, and restarts with its snapshot    | 3        |
 //!
-//! A probe identifies a value by its hash and by the ballot that first proposed it, and a state by the hash
-//! of the whole state.
-//!
 //! # Disk
 //!
-//! Every node follows the rule [persist before send](rashomon_core::Effect): when its code calls `persist`,
-//! all later messages and replies are held back until that record is on disk. An acceptor persists its
-//! promise and its votes before it sends the answer that mentions them (2.5). Apart from the snapshot,
-//! nothing else is on disk. The next three paragraphs explain why that is enough.
+//! Every node follows the rule [persist before send](crate::raft). An acceptor persists its promise and its
+//! votes before it sends the answer that mentions them (2.5, `acceptor.rs`). Apart from the snapshot, nothing
+//! else is on disk.
 //!
 //! *A proposer never uses a ballot twice,* although it does not persist its ballots. Before the first request
 //! of a ballot leaves the node, its own acceptor has promised that ballot, durably. After a restart, the node
@@ -110,7 +91,7 @@
 //!
 //! # Try it
 //!
-//! A new leader learns from a quorum what the old one has decided. Without a quorum, nothing is decided.
+//! A write survives its leader. Without a quorum, nothing is decided.
 //!
 //! ```sh
 //! rashomon shell paxos <<'END'

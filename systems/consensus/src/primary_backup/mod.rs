@@ -3,46 +3,36 @@
 //!
 //! # The problem
 //!
-//! Two copies of a service survive the loss of either one, without votes and majorities. The primary accepts
-//! the requests of clients and sends each to the backup before it answers. When the primary fails, the backup
-//! replaces it.
+//! Two copies of a service survive the loss of either one, without votes and majorities.
 //!
 //! The difficulty is to know *whether the primary has failed*. A primary that has only lost its connections
-//! believes that it is still the primary, and if both serve, their data diverges. So the servers do not
-//! declare each other dead. A separate *view service* decides instead. It publishes a numbered sequence of
-//! *views*, each of which names one primary and at most one backup.
+//! believes that it is still the primary, and if both serve, their data diverges. So a separate *view
+//! service* decides. It publishes a numbered sequence of *views*, each of which names one primary and at most
+//! one backup.
 //!
 //! Peter Alsberg and John Day, *A Principle for Resilient Sharing of Distributed Resources* (1976), describe
 //! a primary that answers only when its backup has the operation. The view service with its pings is from the
 //! second laboratory of MIT's course 6.824 (2012 to 2015), *Primary/Backup Key/Value Service*. That exercise
-//! also has the rule that the primary must acknowledge a view before the next view is formed. Departures from
-//! the laboratory are listed below.
+//! also has the rule that the primary must acknowledge a view before the next view is formed.
 //!
 //! # The protocol
 //!
-//! The first node is the view service, and the others are servers. Each server sends pings that name its
-//! view; a server without pings for a while counts as dead. A *spare* is a server that is neither primary nor
-//! backup.
+//! A *spare* is a server that is neither primary nor backup. The view service forms the next view in three
+//! cases: when the backup is dead or missing and a spare is alive, when the backup is dead and there is no
+//! spare, and when the primary is dead and the backup can replace it. It does so only when the primary of the
+//! present view has acknowledged that view, and it never replaces both members of a view at once, since no
+//! member would then have the data. `service.rs`
 //!
-//! The view service forms the next view in three cases: when the backup is dead or missing and a spare is
-//! alive, when the backup is dead and there is no spare, and when the primary is dead and the backup can
-//! replace it. It does so only when the primary of the present view has acknowledged that view, and it never
-//! replaces both members of a view at once, since no member would then have the data. `service.rs`
+//! A server persists the view that it enters before it sends any message in it. A backup is *complete* once
+//! it has received the whole state of its primary. `server.rs`
 //!
-//! A server persists the view that it enters before it sends any message in it. The primary of a new view
-//! first transfers its whole state to the backup, in chunks, and only then answers clients. A backup that has
-//! received this state is *complete*. `server.rs`
+//! Before a read is answered, the backup must have acknowledged every command that the read reflects. It must
+//! also have answered a message that was sent after the read arrived, which proves that it had not replaced
+//! the primary by then. `primary.rs`
 //!
-//! The primary gives each command the next number, persists it, executes it, and sends it to the backup,
-//! which does the same and acknowledges it. Only then does the client get its answer.
-//!
-//! The answer to a read waits for two things. The backup must have acknowledged every command that the read
-//! reflects. It must also have answered a message that was sent after the read arrived, which proves that it
-//! had not replaced the primary by then. `primary.rs`
-//!
-//! A server acknowledges only messages of its current view. So it does no harm if two servers believe that
-//! they are the primary. The backup enters a new view before it serves as primary. From then on, the old
-//! primary gets no acknowledgements, and cannot answer clients.
+//! A server acknowledges only messages of its current view. The backup enters a new view before it serves as
+//! primary. From then on, the old primary cannot answer clients, even if it believes that it is still the
+//! primary.
 //!
 //! A primary without a backup answers without any acknowledgement. This is safe because such a primary cannot
 //! be replaced: it must first persist a later view in which it has a backup.
@@ -67,25 +57,19 @@
 //!
 //! The view service persists the view, and whether it is acknowledged. A server persists its view, its state
 //! as a checkpoint, and the operations since. A backup also persists whether it has the state of its view. So
-//! a server has the same role after a restart: a primary is the primary of its view, and a complete backup
-//! has every operation that it acknowledged. When all nodes lose power at once, no answered operation is
+//! a server has the same role after a restart. When all nodes lose power at once, no answered operation is
 //! lost.
 //!
 //! A primary that restarts does not know which operations its backup has. It transfers its whole state again,
 //! in the same view. That loses nothing: the primary persisted each operation before it sent it, so it is
 //! never behind its backup.
 //!
-//! Every node follows the rule [persist before send](rashomon_core::Effect): when its code calls `persist`,
-//! all later messages and replies are held back until that record is on disk. So the order of the lines in
-//! the code shows that an operation is on disk before it is sent.
-//!
 //! # What is guaranteed, and what is not
 //!
 //! Every answer is linearizable as long as disks keep what was synced. *Availability* is not guaranteed.
 //! Clients get no answers while the view service and a member of the view are both down, or while the only
 //! server with the whole state is down. They also get none while the primary and the backup cannot reach each
-//! other, if the view service reaches both and so replaces neither. Each of these outages ends when the fault
-//! ends.
+//! other, if the view service reaches both and so replaces neither.
 //!
 //! The data survives the permanent loss of a disk only if the view has a complete backup. The server that
 //! lost its disk must stay down until the view has changed, because a backup that returns with an empty disk
@@ -106,15 +90,12 @@
 //!   and can never change. Here the primary acknowledges a view when it has entered it, and the backup
 //!   reports in each ping whether it is complete. Only a complete backup is promoted, and an incomplete one
 //!   may be replaced.
-//! - In the laboratory servers persist nothing, and a restart counts as a death. Here they persist their
-//!   state, and keep their role if they restart before the view service replaces them.
-//! - Reads are not numbered or persisted as commands are. The backup only confirms that it is still in the
-//!   view.
+//! - In the laboratory servers persist nothing, and a restart counts as a death.
+//! - Reads are not numbered or persisted as commands are.
 //!
 //! # Try it
 //!
-//! The backup has every acknowledged write, and the view service makes it replace a dead primary. The spare
-//! becomes the next backup, so the data survives a second failure.
+//! The data survives two failures, since the spare becomes the next backup.
 //!
 //! ```sh
 //! rashomon shell primary_backup <<'END'

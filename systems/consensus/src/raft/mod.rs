@@ -8,38 +8,33 @@
 //! order have the same state, so the problem is to agree on a log.
 //!
 //! The implementation follows Diego Ongaro and John Ousterhout, *In Search of an Understandable Consensus
-//! Algorithm* (extended version, 2014); section numbers without a title are from this paper. Ongaro's
-//! dissertation, *Consensus: Bridging Theory and Practice* (2014), is cited as such for what the paper only
-//! mentions.
+//! Algorithm* (extended version, 2014); section numbers without a title are from this paper. The
+//! *dissertation* is Ongaro's *Consensus: Bridging Theory and Practice* (2014).
 //!
 //! # The protocol
 //!
-//! Time is divided into terms, and each term has at most one leader (5.1). A node that receives nothing from
-//! a leader for an election timeout first asks whether others would vote for it (*pre-vote*). Only then does
-//! it start a term and ask for votes, so a node that cannot win does not disturb the others. A node votes
-//! once in a term, and only for a candidate whose log is at least as up-to-date as its own. The votes of a
-//! majority, also called a *quorum*, make the candidate the leader. `node.rs`
+//! Time is divided into terms, and each term has at most one leader (5.1). A *pre-vote* keeps a node that
+//! cannot win from starting a term and disturbing the others. A node votes once in a term, and only for a
+//! candidate whose log is at least as up-to-date as its own. The votes of a majority, also called a *quorum*,
+//! make the candidate the leader. `node.rs`
 //!
-//! Only the leader adds entries to the log. It sends each follower the entries that the follower lacks, with
-//! the index and term of the entry right before them. A follower whose log differs at that position says so,
-//! and the leader goes back, a term at a time, until the logs agree. An entry of the leader's own term is
-//! *committed* once a majority has it, and so are all entries before it. A committed entry is never lost.
-//! `replication.rs`
+//! Only the leader adds entries to the log. If a follower's log differs right before the new entries, the
+//! leader goes back, a term at a time, until the logs agree. An entry of the leader's own term is *committed*
+//! once a majority has it, and so are all entries before it. `replication.rs`
 //!
-//! Every node applies committed entries in order; the leader then answers the client. Each request carries a
-//! session id and a sequence number. If a client repeats a command, even to a new leader, it gets the stored
-//! answer, and the command does not run twice.
+//! Every node applies committed entries in order. Each request carries a session id and a sequence number. If
+//! a client repeats a command, even to a new leader, it gets the stored answer, and the command does not run
+//! twice.
 //!
-//! Reads do not go through the log: the leader has a majority confirm that it still leads, and answers when
-//! its state has caught up with what was committed when the read arrived.
+//! The leader answers a read when its state has caught up with what was committed when the read arrived.
 //!
 //! From time to time a node replaces the beginning of its log by a snapshot of its state. A follower that
-//! needs discarded entries gets the snapshot in chunks. `machine.rs`, and for the state itself `state.rs`
+//! needs discarded entries gets the snapshot in chunks. `machine.rs`, `state.rs`
 //!
 //! Servers are added and removed while the cluster serves, one at a time. The set of members, the
 //! *configuration*, is stored as an entry of the log. A server uses a configuration as soon as the entry is
-//! in its log, even before it is committed. A new server first catches up with the log, so that it does not
-//! delay commits once it is a member. `membership.rs`
+//! in its log, even before it is committed. A new server first catches up, so that it does not delay commits.
+//! `membership.rs`
 //!
 //! # What must hold
 //!
@@ -64,22 +59,18 @@
 //! | `all-caught-up`        | once the faults are over, every node gets the whole log              | 5.3      |
 //! | `one-server-at-a-time` | a configuration differs by one server from the one before it, which is committed | dissertation 4.1 |
 //!
-//! The probe `append` carries a hash of the whole log, and `apply` a hash of the whole state. So the
-//! invariants compare the contents of logs and states, and not only their indices and terms. Equal logs must
-//! also have the same configuration, including in snapshots. Followers do not report their commit index, so
-//! an assertion in the node checks that it never falls.
+//! The invariants compare hashes of whole logs and states, and not only their indices and terms. Followers do
+//! not report their commit index, so an assertion in the node checks that it never falls.
 //!
 //! # Disk
 //!
 //! The term, the vote and the log must be on disk before any message that depends on them is sent. Every node
 //! follows the rule [persist before send](rashomon_core::Effect): when its code calls `persist`, all later
-//! messages and replies are held back until that record is on disk. So the code only has to call `persist`
-//! before `send`. Two details look unsafe, but are not.
+//! messages and replies are held back until that record is on disk. Two details look unsafe, but are not.
 //!
-//! *A leader counts its own copy of an entry at once,* although the entry may not be on disk yet. That is
-//! safe because the leader calls `persist` when it appends the entry. Every later message, reply and probe
-//! waits until the entry is durable. If the power fails first, no other node or client knows of the entry, as
-//! if the leader had never counted it.
+//! *A leader counts its own copy of an entry at once,* although the entry may not be on disk yet. But every
+//! later message, reply and probe waits until the entry is durable. If the power fails first, no other node
+//! or client knows of the entry, as if the leader had never counted it.
 //!
 //! For the same reason, a follower may add entries to its log in memory before they are durable. Its
 //! acknowledgement waits for the disk, even if it answers a repeated message with no new entries. (Section
@@ -108,13 +99,11 @@
 //!   jump.
 //! - The log keeps the entries since the snapshot before the last, so that a slightly slow follower needs no
 //!   snapshot.
-//! - A leader that gets no answers from a quorum for an election timeout steps down (dissertation 6.2).
-//!   Safety does not rely on it: until then it neither commits nor answers reads.
 //!
 //! # Try it
 //!
-//! A leader that is cut off cannot answer a read, since it must ask a majority first. The other nodes elect
-//! a new leader and go on. A long election timeout keeps the old leader from resigning at once.
+//! A leader that is cut off cannot answer a read. A long election timeout keeps the old leader from resigning
+//! at once.
 //!
 //! ```sh
 //! rashomon shell raft --set election-max=3000 <<'END'

@@ -4,8 +4,7 @@
 //!
 //! Several processes can propose values, and a single one of these must be chosen. Only a proposed value may
 //! be chosen, only one value is chosen, and a process never learns that a value is chosen unless it is (2.1).
-//! Processes run at any speed, stop and restart. Messages take any time, and can be duplicated and lost, but
-//! not corrupted.
+//! Processes stop and restart, and messages can be delayed, duplicated and lost.
 //!
 //! The implementation follows Leslie Lamport, *Paxos Made Simple* (2001), section 2; section numbers without
 //! a title refer to it. The algorithm is the Synod of his *The Part-Time Parliament* (1998), where priests
@@ -19,17 +18,13 @@
 //! A *proposer* with a request begins a *ballot*, an attempt to get a value chosen. Its number consists of a
 //! counter and the name of the node, so two proposers never use the same number.
 //!
-//! In phase 1, the proposer asks the acceptors to promise that they will accept nothing in a lower ballot,
-//! and to report what they have accepted so far. The promises of a majority show everything that may have
-//! been chosen in lower ballots.
+//! In phase 1, an acceptor promises to accept nothing in a lower ballot. The promises of a majority show
+//! everything that may have been chosen in lower ballots. So phase 2 proposes the value that was reported
+//! with the highest ballot, if there is one. `proposer.rs`
 //!
-//! In phase 2, the proposer asks the acceptors to accept the value that was reported with the highest ballot.
-//! Only if none was reported may it propose the value of its client. `proposer.rs`
+//! An *acceptor* keeps on disk the highest ballot that it promised, and what it accepted last. `acceptor.rs`
 //!
-//! An *acceptor* keeps two things on disk: the highest ballot that it promised, and what it accepted last.
-//! `acceptor.rs`
-//!
-//! A *learner* knows that a value is chosen when a majority has accepted it in one ballot. `decree.rs`
+//! A *learner* counts the acceptances of each ballot. `decree.rs`
 //!
 //! When a client asks a node for the chosen value and the node does not know it, its proposer issues a
 //! proposal, as the paper says (2.3). If a value may be chosen already, that proposal gets it chosen. If a
@@ -52,27 +47,16 @@
 //! | `ballots-rise`          | a node begins a ballot above all that it began or promised, also after restarts  | 2.5      |
 //! | `ballots-end`           | once the faults are over, every client gets its answer                           | 2.4      |
 //!
-//! P1a, P2b and P2c are the paper's names for the steps of its proof. P2b follows from P2c by induction over
-//! the ballots, and agreement follows from P2b. The paper derives the algorithm in that order, so a run that
-//! violates an invariant shows which step of the proof it breaks. In addition, the checker `consensus`
-//! verifies from the clients' history that the chosen value was proposed by a client.
+//! P1a, P2b and P2c are the paper's names for the steps of its proof. A run that violates an invariant shows
+//! which step of the proof it breaks. In addition, the checker `consensus` verifies from the clients' history
+//! that the chosen value was proposed by a client.
 //!
 //! # Disk
 //!
-//! Every node follows the rule [persist before send](rashomon_core::Effect): when its code calls `persist`,
-//! all later messages and replies are held back until that record is on disk. An acceptor persists its
-//! promises and acceptances before it sends them (2.5).
+//! An acceptor [persists before it sends](crate::raft) (2.5).
 //!
-//! A proposer persists nothing, and still never reuses a ballot. Before the first request of a ballot leaves
-//! the node, the acceptor on the same node has promised that ballot on disk, and after a restart the proposer
-//! begins above it. A learner persists nothing either, since a new ballot can find the chosen value again.
-//!
-//! # How multi-Paxos extends it
-//!
-//! [`paxos`](crate::paxos) uses the same ballots and makes a log of such decrees. It adds what the Synod
-//! lacks. One promise covers all slots, so a leader runs phase 1 only when the leader changes. There is one
-//! leader, so proposers do not defeat each other. There is an order, so values are commands that every node
-//! applies alike. There are snapshots, so old decrees can be deleted. The argument for safety stays the same.
+//! A proposer and a learner persist nothing. [Multi-Paxos](crate::paxos), which makes a log of such decrees,
+//! explains why that is safe.
 //!
 //! # What is left out
 //!
@@ -86,8 +70,7 @@
 //!
 //! # Try it
 //!
-//! A decision stands, even for a proposer that was cut off when it was made. Its phase 1 finds the value, so
-//! its own proposal is never used.
+//! This script repeats the second picture.
 //!
 //! ```sh
 //! rashomon shell synod <<'END'

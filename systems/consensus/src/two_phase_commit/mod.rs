@@ -16,34 +16,27 @@
 //!
 //! # The system
 //!
-//! A bank has six accounts. The first node is the *coordinator*, which accepts all requests. The others are
-//! *participants*, and each keeps a range of the accounts. A transaction moves an amount between two accounts
-//! of a bank, or reads all of them. An account keeps a list of its transfers beside its balance. So a reader
-//! can check of each transfer whether it is in both accounts. `account.rs`
+//! A bank has six accounts. Each *participant* keeps a range of them, and the *coordinator* accepts all
+//! requests. A transaction moves an amount between two accounts of a bank, or reads all of them. An account
+//! keeps a list of its transfers beside its balance. So a reader can check of each transfer whether it is in
+//! both accounts. `account.rs`
 //!
 //! # The protocol
 //!
-//! *Execution.* The coordinator sends the operation to all participants that it concerns. A participant takes
-//! the locks, shared to read and exclusive to change, and computes the new balances (the *after-images*)
-//! without storing them in the accounts yet. If a lock is not free or the balance is too small, it refuses,
-//! and the transaction aborts. No transaction waits for a lock, so there is no deadlock. Until it votes, a
-//! participant may abort on its own. `participant.rs`
+//! *Execution.* A participant takes shared locks to read, and exclusive locks for a later change. If a lock
+//! is not free or the balance is too small, it refuses, and the transaction aborts. No transaction waits for
+//! a lock, so there is no deadlock. Until it votes, a participant may abort on its own. `participant.rs`
 //!
-//! *The first phase.* When all have executed the operation, the coordinator asks them to vote. A participant
-//! that changes something, a *writer*, persists its after-images and votes *yes*. From then on it is *in
-//! doubt*: it may neither abort nor commit before it knows the decision. A participant that only reads votes
-//! *read-only*, releases its locks, and is finished. A participant that has aborted its part, or lost it in a
-//! crash, votes *no*. `coordinator.rs`
+//! *The first phase.* A participant that changes something, a *writer*, is *in doubt* once it has voted
+//! *yes*. One that only reads votes *read-only*, and releases its locks. A participant that has aborted its
+//! part, or lost it in a crash, votes *no*. `coordinator.rs`
 //!
-//! *The second phase.* When all have voted, and none voted no, the coordinator persists a record that it
-//! commits. That record is the decision: a crash before it is on disk aborts the transaction, and no crash
-//! afterwards can undo the commit. The coordinator answers the client and informs the participants. They
-//! install the after-images, persist the decision, release their locks, and acknowledge. Then the coordinator
-//! may forget the transaction.
+//! *The second phase.* The coordinator's commit record is the decision: a crash before it is on disk aborts
+//! the transaction, and no crash afterwards can undo the commit.
 //!
 //! *Locks.* There is a moment at which a transaction holds all its locks: after the last execution and before
-//! the first vote. A changed account is locked until the decision is known. This is strict two-phase locking,
-//! so transactions are serializable, in an order that agrees with real time.
+//! the first vote. This is strict two-phase locking, so transactions are serializable, in an order that
+//! agrees with real time.
 //!
 //! Two details make sure that all locks are really held at the same time. First, voting starts only after all
 //! participants have executed. Otherwise a reader could release one account before it locked another, and see
@@ -67,30 +60,25 @@
 //! so it never has to log an abort. This requires that transaction ids are never reused. Each id therefore
 //! contains the coordinator's *epoch*, a count of its starts that it keeps on disk.
 //!
-//! A *forced* record must be on disk before the node goes on. Every node follows the rule
-//! [persist before send](rashomon_core::Effect): when its code calls `persist`, all later messages and
-//! replies are held back until that record is on disk. So the code forces a record by persisting it before it
-//! sends, and persists the other records last.
+//! A *forced* record must be on disk before the node goes on. Messages [wait for earlier
+//! records](crate::raft), so the code persists forced records before it sends, and the others last.
 //!
 //! # Failures
 //!
-//! A participant in doubt asks the coordinator and the other writers. Any of them that knows the decision
-//! sends it. A writer that has not voted aborts, which settles the decision, since a commit needs its vote.
-//! If none knows, the participant is *blocked* and keeps its locks; it reports this to the harness with the
-//! event `blocked`. **That is allowed**: while the coordinator is down, possibly no other node knows what it
-//! decided. `termination.rs`
+//! A participant in doubt can also learn the decision from another writer. A writer that has not voted
+//! aborts, which settles the decision, since a commit needs its vote. If no node knows, the participant
+//! reports the event `blocked`. **That is allowed**: while the coordinator is down, possibly no other node
+//! knows what it decided. `termination.rs`
 //!
-//! A coordinator that restarts sends the decision for all committed transactions in its log that have not
-//! ended, and presumes all others aborted. A participant that restarts is in doubt of the transactions that
-//! its log shows as prepared; it locks their accounts and asks for the decision.
+//! A participant that restarts is in doubt of the transactions that its log shows as prepared; it locks their
+//! accounts and asks for the decision.
 //!
-//! Every message can be lost, duplicated and late. An unanswered message is repeated, a duplicate gets the
-//! same answer as the first, and a finished transaction does not start again.
+//! An unanswered message is repeated, a duplicate gets the same answer as the first, and a finished
+//! transaction does not start again.
 //!
-//! A client without an answer repeats its request with the same session id and sequence number. The
-//! coordinator knows what happened to it: from the log for a commit, and from memory for an abort. If the
-//! coordinator has forgotten the request in a crash, its transaction is aborted, so the request can safely
-//! run again. `sessions.rs`
+//! If a client repeats a request, the coordinator knows what happened to it: from the log for a commit, and
+//! from memory for an abort. If the coordinator has forgotten the request in a crash, its transaction is
+//! aborted, so the request can safely run again. `sessions.rs`
 //!
 //! # What must hold
 //!
@@ -111,9 +99,6 @@
 //! | `exclusive-locks`     | an account that a transaction may change is locked by no other                           |
 //! | `bounded-accounts`    | no transfer is prepared for a full account                                               |
 //!
-//! Clients can also see a violation of AC5. The reads at the end of a test need every lock, so they fail if a
-//! transaction never releases its locks.
-//!
 //! # What is left out
 //!
 //! - There is one coordinator. In R\* the node where a transaction begins coordinates it, and coordinators
@@ -126,8 +111,7 @@
 //!
 //! # Try it
 //!
-//! A transfer changes accounts at two participants, or at neither. It needs all of them, and the
-//! coordinator.
+//! A transfer changes both accounts, or neither.
 //!
 //! ```sh
 //! rashomon shell two_phase_commit <<'END'

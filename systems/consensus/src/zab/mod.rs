@@ -15,44 +15,38 @@
 //!
 //! # The protocol
 //!
-//! One server is the *leader*. It executes all writes, and broadcasts only the changes, its *transactions*
-//! (III). A transaction has a *zxid*, which consists of the leader's *epoch* and a counter. Each new leader
-//! has a higher epoch.
+//! The *leader* broadcasts *transactions* (III). A transaction has a *zxid*, which consists of the leader's
+//! *epoch* and a counter. Each new leader has a higher epoch.
 //!
 //! A transaction contains the result of a write, such as "the value is 7 and the version is 3", and not the
 //! request. It is correct only if it is applied after exactly the transactions from which the leader computed
 //! it. So a new leader must first settle which transactions of its predecessor count. A server's *history* is
 //! the transactions on its disk, and a *quorum* is a majority of the servers that vote.
 //!
-//! Servers without a leader vote for the server with the latest history that they know of, until a quorum
-//! agrees (`election.rs`). The others become *followers* of the winner, which goes through three phases (IV).
-//! The words in capitals are the paper's names for the messages.
+//! The winner of an election (`election.rs`) goes through three phases with its *followers* (IV). The words
+//! in capitals are the paper's names for the messages.
 //!
-//! 1. *Discovery*: each follower names the latest epoch that it has accepted (CEPOCH). The leader proposes
-//!    one that is later than those of a quorum (NEWEPOCH). A follower that accepts it (ACK-E) no longer
-//!    follows an earlier leader.
-//! 2. *Synchronisation*: when a quorum has accepted the epoch, the followers replace their histories with the
-//!    leader's (NEWLEADER). When a quorum has that on disk (ACK-LD), all of it is committed, and the servers
-//!    serve clients (COMMIT-LD).
-//! 3. *Broadcast*: the leader proposes transactions (PROPOSE). A follower writes each to disk, and
-//!    acknowledges it (ACK). What a quorum has is committed (COMMIT). All servers *deliver* it: they apply it
-//!    to their trees, in the order of zxids.
+//! 1. *Discovery* (CEPOCH, NEWEPOCH, ACK-E): the new epoch is later than those of a quorum. A follower that
+//!    accepts it no longer follows an earlier leader.
+//! 2. *Synchronisation* (NEWLEADER, ACK-LD, COMMIT-LD): the followers replace their histories with the
+//!    leader's. When a quorum has that on disk, all of it is committed.
+//! 3. *Broadcast* (PROPOSE, ACK, COMMIT): all servers *deliver* the committed transactions, which means that
+//!    they apply them in the order of zxids.
 //!
 //! A follower whose leader is silent returns to the election, and so does a leader without a quorum. An
-//! *observer* is a follower that neither votes nor counts in a quorum. Observers add capacity for reads
-//! without slowing down writes. `leader.rs`, `follower.rs`, `log.rs`
+//! *observer* is a follower that serves reads, but neither votes nor counts in a quorum. `leader.rs`,
+//! `follower.rs`, `log.rs`
 //!
 //! The files are *znodes*. Each has a value and a *version*, which counts its changes. A write can name the
 //! version that it expects, and fails if the znode has another (ATC 2.2).
 //!
-//! A client has a *session* at one server, and moves to another one if it must. Its writes go to the leader.
-//! Its reads are answered by its server alone, and so may be old. Every answer has the zxid of the state that
-//! it shows. A server that is behind what the client has seen does not accept the client. So the state that a
-//! client sees never goes back in time (ATC 2.3, 4.4).
+//! A client has a *session* at one server, and moves to another one if it must. Its reads are answered by its
+//! server alone, and so may be old. Every answer has the zxid of the state that it shows. A server that is
+//! behind what the client has seen does not accept the client. So the state that a client sees never goes
+//! back in time (ATC 2.3, 4.4).
 //!
 //! A `sync` waits until the server has all that its leader has committed. A read after it can still be old if
-//! that leader was replaced without noticing. This is allowed, and the test case `stale-sync` makes sure that
-//! the checkers do not report it. `clients.rs`
+//! that leader was replaced without noticing. This is the allowed behaviour `stale-sync`. `clients.rs`
 //!
 //! A read can leave a *watch*. The client is then notified once, at the next change of that path, before it
 //! sees any later state. A client that loses its connection brings its watches to its next server.
@@ -62,10 +56,7 @@
 //! to its name. `tree.rs`, `leader.rs`
 //!
 //! A client can also list the *children* of a path, and watch that list. This is enough for clients to elect
-//! a primary among themselves (ATC 2.4). Each candidate creates a sequential child of one path, and the
-//! lowest number is the primary. Every other candidate watches the one before it, and lists the children
-//! again when that changes. If the primary fails, its session expires, which deletes its znode. The workload
-//! `election` follows this recipe.
+//! a primary among themselves (ATC 2.4). The workload `election` follows that recipe.
 //!
 //! # What must hold
 //!
@@ -86,9 +77,7 @@
 //! | `sessions-last`        | a read at a follower extends the session, if clocks are right and none pauses  | ATC 2.1 |
 //! | `sessions-expire`      | once all clients are silent, their sessions end                                | ATC 2.1 |
 //!
-//! The workload `znodes` checks the guarantees for clients, using only their requests and replies. Writes
-//! must have one order, no client may see the state go back, and watches, ephemeral znodes and sequential
-//! znodes must behave as described above.
+//! The workload `znodes` checks the guarantees for clients.
 //!
 //! # Why a new leader has everything
 //!
@@ -104,7 +93,7 @@
 //! This argument relies on the order of two writes to disk. A server must store the leader's history before
 //! it stores that leader's epoch as its current epoch. Otherwise a crash in between would leave a server that
 //! looks up to date and lacks transactions. Records reach the disk in the order in which the code persists
-//! them, and later messages wait for them: the rule [persist before send](rashomon_core::Effect).
+//! them.
 //!
 //! # What is left out
 //!
@@ -116,9 +105,8 @@
 //!
 //! # Departures
 //!
-//! - The paper assumes channels that lose and reorder nothing. ZooKeeper uses TCP. Here the network loses,
-//!   duplicates and reorders messages, so leader and followers have channels of their own that repeat and
-//!   sort messages.
+//! - The paper assumes channels that lose and reorder nothing, such as TCP. Here leader and followers have
+//!   channels of their own that repeat and sort messages.
 //! - In the paper, a new leader fetches the latest history from its quorum. Here, as in ZooKeeper, the server
 //!   that already has that history is elected.
 //! - If a server has accepted a later epoch than the leader's, the leader returns to the election. Otherwise
@@ -136,8 +124,8 @@
 //!
 //! # Try it
 //!
-//! An ephemeral znode lives as long as its session, which survives a change of leader. A watch notifies
-//! another client when the znode is deleted.
+//! A session and its ephemeral znode survive a change of leader. A watch notifies another client when the
+//! znode is deleted.
 //!
 //! ```sh
 //! rashomon shell zab --set session-timeout=60000 <<'END'

@@ -7,9 +7,8 @@
 //! holder can die, so the server grants a lock for a limited time, the *lease*, and the holder must renew it.
 //!
 //! But then no holder can be sure that it still has its lock. After it checks its lease and before its write
-//! arrives, the scheduler, the garbage collector or the network can delay it for any length of time. The
-//! write then arrives when another process already has the lock. No timeout can prevent that. The protected
-//! resource itself must refuse the late write.
+//! arrives, the scheduler, the garbage collector or the network can delay it for any length of time. No
+//! timeout can prevent that. The protected resource itself must refuse the late write.
 //!
 //! Leases are by Cary Gray and David Cheriton, *Leases: An Efficient Fault-Tolerant Mechanism for Distributed
 //! File Cache Consistency* (1989). A resource can recognise a late write if each grant of the lock has a
@@ -20,22 +19,15 @@
 //!
 //! # The protocol
 //!
-//! The cluster has three roles: one lock server, one resource, and holders, which do work for clients.
+//! A holder starts a *critical section* for each piece of work. The section has a unique name, its *owner*.
+//! Each grant of a lock has a higher *token*. Only the owner can renew the lease or release the lock.
+//! `server.rs`
 //!
-//! A holder starts a *critical section* for each piece of work. The section has a unique name, its *owner*,
-//! and asks the server for the lock. The server grants a free lock to the first owner that asks and
-//! increments the lock's *token* with each grant. Only the owner can renew the lease or release the lock. The
-//! lock is free again when the lease expires. `server.rs`
+//! The section reads the value at the resource, and increments it twice, so that a fault can interrupt it
+//! half-way. Meanwhile it renews its lease. `holder.rs`, `section.rs`
 //!
-//! With the lock, the section reads the value at the resource and sends its token with this and every later
-//! access. It works, writes the value plus one, works, writes the value plus two, releases the lock, and
-//! answers the client. It writes twice so that a fault can interrupt it half-way. Meanwhile it renews its
-//! lease. `holder.rs`, `section.rs`
-//!
-//! The resource remembers the greatest token that it has received, the *fence*, and refuses any smaller one.
-//! Reads raise the fence as writes do: otherwise an old section could still change a value that a later
-//! section has read. The resource keeps a journal of all accepted reads and writes, which clients can check.
-//! `resource.rs`
+//! The resource refuses any token below the greatest one so far, the *fence*. It keeps a journal of all
+//! accepted reads and writes, which clients can check. `resource.rs`
 //!
 //! # What must hold
 //!
@@ -59,8 +51,7 @@
 //!
 //! `fence-holds` and `sections-apart` are the purpose of the system. Clients can see violations of them in
 //! the resource's journal, which the checker `lock` verifies. The first four invariants are the guarantees of
-//! the lock server. If it breaks them, the fence usually still protects the resource, and clients see only
-//! that some work was refused. So these guarantees are checked from inside the nodes.
+//! the lock server. Clients rarely see their violations, since the fence usually still protects the resource.
 //!
 //! # Clocks
 //!
@@ -84,17 +75,14 @@
 //! # Redlock
 //!
 //! Salvatore Sanfilippo's *Distributed Locks with Redis* (2014) works without help from the resource. Five
-//! independent servers each set a key with a time to live; a holder that gets a majority in time has the
-//! lock. There is no token, since the servers share no counter.
+//! independent servers each set a key with a time to live, and a holder needs a majority. There is no token,
+//! since the servers share no counter.
 //!
-//! The system `redlock` uses such servers (`redlock.rs`) with the same holders and the same resource, so any
-//! difference in the outcome comes from the algorithm. It has a *known flaw*: tests are expected to find
-//! violations without any seeded bug.
-//!
-//! Three things cause these violations: a holder that pauses, clocks that run at different rates, and servers
-//! that forget their locks in a crash. The servers here persist nothing, since Redis does not sync by
-//! default. Redlock's rule that a crashed server must stay down for one lease is left out, as most libraries
-//! left it out.
+//! The system `redlock` (`redlock.rs`) has the same holders and resource as `lock`. It has a *known flaw*, so
+//! tests find violations without any seeded bug. Three things cause them: a holder that pauses, clocks that
+//! run at different rates, and servers that forget their locks in a crash. The servers here persist nothing,
+//! since Redis does not sync by default. Redlock's rule that a crashed server must stay down for one lease is
+//! left out, as most libraries left it out.
 //!
 //! # What is left out
 //!
@@ -109,16 +97,15 @@
 //! # Departures
 //!
 //! - Chubby's server invalidates a sequencer when the lock is lost, and a resource may ask the server. Here,
-//!   as in Kleppmann's article, the resource remembers the greatest token and asks no one.
-//! - Kleppmann's storage checks writes. This resource checks reads as well, so that an old section cannot
+//!   as in Kleppmann's article, the resource asks no one.
+//! - Kleppmann's storage checks writes. Here reads raise the fence as well, so that an old section cannot
 //!   change a value that a newer section has read. The seeded bug `fence-on-writes-only` shows what happens
 //!   otherwise.
 //!
 //! # Try it
 //!
-//! A holder pauses in its critical section for longer than its lease, and another holder gets the lock. The
-//! resource then refuses the older fencing token. The last read returns the journal, with entries of the form
-//! `[work, token, access, value]`. It shows that the two sections did not overlap.
+//! A holder pauses, as in the second picture. The last read returns the journal, with entries of the form
+//! `[work, token, access, value]`. The two sections do not overlap in it.
 //!
 //! ```sh
 //! rashomon shell lock --set work=200 --set lease=1000 <<'END'
@@ -135,9 +122,7 @@
 //!
 //! # Try it with `redlock`
 //!
-//! A holder pauses in its critical section for longer than its lease, and another holder gets the lock.
-//! Without fencing tokens, the first one still writes when it resumes. The journal shows the overlap, and
-//! the verdict is INVALID.
+//! A holder pauses, as in the second picture. The journal shows the overlap, and the verdict is INVALID.
 //!
 //! ```sh
 //! rashomon shell redlock --set work=200 --set lease=1000 <<'END'   # exit code 1

@@ -3,14 +3,14 @@
 //!
 //! # The problem
 //!
-//! Programs pass messages to each other, and should not have to wait for each other. A queue stores the
-//! messages in between. It must keep what it has confirmed, and keep it in order, while machines fail. It
-//! must also be fast, so it does not track which consumer has which message.
+//! Programs pass messages to each other, and should not have to wait for each other. A queue between them
+//! must keep what it has confirmed, and keep it in order, while machines fail. It must also be fast, so it
+//! does not track which consumer has which message.
 //!
 //! The queue is a set of *logs*, the *partitions*. The key of a message selects its partition, where it
 //! becomes the *record* at the next *offset*. Only the records of one partition have an order. A consumer
-//! says from which offset on it wants to read. Reading does not change the log, so only the consumer knows
-//! what it has processed. It stores that position in the queue too, by *committing* its offset.
+//! says from which offset on it wants to read. It stores its position in the queue by *committing* that
+//! offset.
 //!
 //! The log and its consumers are by Jay Kreps, Neha Narkhede and Jun Rao, *Kafka: a Distributed Messaging
 //! System for Log Processing* (2011). That paper leaves replication for later. Kafka's later protocols are
@@ -20,20 +20,19 @@
 //! # The protocol
 //!
 //! The first node is the *controller*, and the others are *brokers*, each with a replica of every partition.
-//! One replica is the *leader*. It accepts messages, and the others fetch its log. The controller numbers the
-//! leaders of a partition: the *leader epoch*. It elects the next leader from the *in-sync replicas* (ISR),
-//! those that keep up with the leader. Only the controller changes this set, usually when the leader proposes
-//! a change (KIP-497). A broker that sends no heartbeats leaves the set. If no in-sync replica is alive, the
-//! partition waits for one. `controller.rs`
+//! One replica is the *leader*. The controller numbers the leaders of a partition: the *leader epoch*. It
+//! elects the next leader from the *in-sync replicas* (ISR), those that keep up with the leader. Only the
+//! controller changes this set, usually when the leader proposes a change (KIP-497). A broker that sends no
+//! heartbeats leaves the set. If no in-sync replica is alive, the partition waits for one. `controller.rs`
 //!
-//! A record is *committed* when every in-sync replica has it. The end of the committed records is the *high
-//! watermark*. Producers get their answer, and consumers see a message, only when it is committed.
+//! The records before the *high watermark* are *committed*: every in-sync replica has them. Consumers see
+//! only these.
 //!
-//! A follower names the end of its log in each fetch: the offset, and the epoch of its last record. If the
-//! leader does not have that record, the logs have diverged. The leader then answers with the end of its own
-//! records of that epoch, and the follower removes what comes after (KIP-101, KIP-279). A follower that does
-//! not keep up leaves the in-sync replicas. It returns when it has reached both the high watermark and the
-//! offset at which the leader began to lead. `replica.rs`, `log.rs`
+//! Each fetch names the offset and the epoch of the follower's last record. If the leader does not have that
+//! record, the logs have diverged. The leader then answers with the end of its own records of that epoch, and
+//! the follower removes what comes after (KIP-101, KIP-279). A follower that does not keep up leaves the
+//! in-sync replicas. It returns when it has reached both the high watermark and the offset at which the
+//! leader began to lead. `replica.rs`, `log.rs`
 //!
 //! A producer that gets no answer sends its message again. Each record contains the producer's identity, its
 //! *epoch* and a *sequence* number, so the leader recognises a message that it has already appended (KIP-98).
@@ -75,8 +74,8 @@
 //! | `silent-members-leave`   | a consumer that sends nothing leaves the group                           |         |
 //! | `same-state`             | every broker knows the same group, offsets and producers in the end      |         |
 //!
-//! Clients can see most violations too. The workload `kafka` detects lost, duplicated and reordered messages.
-//! The workload `consumer-group` detects messages that the group processes twice or never.
+//! The workload `kafka` detects lost, duplicated and reordered messages. The workload `consumer-group`
+//! detects messages that the group processes twice or never.
 //!
 //! The offsets of a client's sends and polls only rise, which `kafka` checks. *Committed* offsets can fall,
 //! as in Kafka, for two reasons. The last commit wins, so a consumer can go back on purpose. And a
@@ -102,9 +101,7 @@
 //!
 //! # Disk
 //!
-//! A broker persists records before it sends or acknowledges them, and the controller a state before it
-//! publishes it. Every node follows the rule [persist before send](rashomon_core::Effect): when its code
-//! calls `persist`, all later messages and replies are held back until that record is on disk.
+//! Brokers and the controller persist what they send.
 //!
 //! Kafka leaves it to the operating system to write records to the disk, and relies on other replicas in the
 //! meantime. A power failure of all brokers then loses messages, as the seeded bug `ack-before-flush` shows.
@@ -135,8 +132,7 @@
 //!
 //! # Try it
 //!
-//! A message is acknowledged when every in-sync replica has it, so it survives its leader. A consumer commits
-//! its offset, and the next consumer continues from there.
+//! A message survives its leader. The second consumer continues at the offset that the first has committed.
 //!
 //! ```sh
 //! rashomon shell queue <<'END'

@@ -5,8 +5,8 @@
 //!
 //! An order needs stock and money, and each belongs to a service with its own database. Two-phase commit
 //! would hold locks in all of them while any one is down. A *saga* lets each step commit at once. If a later
-//! step fails, *compensations* undo the earlier ones. So either all steps run, or the first few steps run and
-//! are then compensated in reverse order. There is no isolation: other sagas see the states in between.
+//! step fails, *compensations* undo the earlier ones. There is no isolation: other sagas see the states in
+//! between.
 //!
 //! Sagas are by Hector Garcia-Molina and Kenneth Salem, *Sagas* (1987). The paper has one database. Between
 //! services, a step that timed out may have run, may run later, or may arrive after its own compensation.
@@ -16,14 +16,13 @@
 //! The *registry* tracks which nodes are alive. Each node holds a *lease* there, which expires unless the
 //! node renews it. Nodes cache the registry's last list, so they keep working while it is down. `registry.rs`
 //!
-//! A *gateway* validates a call and passes it to the orchestrator. A refusal must mean that the call has no
-//! effect. So the gateway refuses a call only if it has not forwarded it, or if the call's id already belongs
-//! to a saga with different steps. `gateway.rs`
+//! A refusal by a *gateway* must mean that the call has no effect. So the gateway refuses a call only if it
+//! has not forwarded it, or if the call's id already belongs to a saga with different steps. `gateway.rs`
 //!
-//! The *orchestrator* drives the sagas. It writes each saga to the *saga log* before it answers, and each
-//! step before it sends its command. When a step is refused or times out, or the orchestrator restarts, it
-//! compensates in reverse order: *backward recovery* (4). It also compensates a step whose result it does not
-//! know, since that step may have run.
+//! The *orchestrator* writes each saga to the *saga log* before it answers, and each step before it sends its
+//! command. When a step is refused or times out, or the orchestrator restarts, it compensates in reverse
+//! order: *backward recovery* (4). It also compensates a step whose result it does not know, since that step
+//! may have run.
 //!
 //! A payment cannot be undone. Once its command is sent, the saga therefore uses *forward recovery* (5):
 //! commands are repeated until they have a result. For the same reason, only steps that cannot be refused may
@@ -34,8 +33,8 @@
 //! does if the registry does not list the service. After a pause, one command is let through to test whether
 //! the service is back. `breaker.rs`
 //!
-//! The *services* are `order`, `inventory` and `payment`. The last two refuse to give more than they have; a
-//! negative amount is a delivery or a deposit.
+//! The services `inventory` and `payment` refuse to give more than they have; a negative amount is a delivery
+//! or a deposit.
 //!
 //! For each command, a service writes three things in one atomic record. The command's *idempotency key* is
 //! an id by which the service recognises a retry. The entry in its *ledger* is the effect itself. The event
@@ -66,8 +65,7 @@
 //!
 //! # Try it
 //!
-//! A saga has an amount for each service: order, inventory and payment. The second saga wants more stock
-//! than there is, so its first step is compensated.
+//! These are the sagas of the two pictures. A call has an amount for each service.
 //!
 //! ```sh
 //! rashomon shell saga <<'END'

@@ -22,29 +22,27 @@
 //! is copied yet. If it stays down, it is marked *out*, and other OSDs take over its data. Messages carry the
 //! sender's epoch, so the node with the newer map can update the other. `monitor.rs`, `map.rs`
 //!
-//! Objects are hashed into *placement groups*, and each group is replicated as a unit. The option `size` is
-//! the number of replicas. CRUSH chooses that many OSDs for a group, each in a different rack (CRUSH 3.2),
-//! with a weighted hash called straw2. The chosen OSDs that are up form the *acting set*, and the first of
-//! them is the *primary*. An *interval* is a sequence of epochs in which the acting set stays the same and
-//! none of its OSDs restarts.
+//! Objects are hashed into *placement groups*, and each group is replicated as a unit. CRUSH chooses `size`
+//! OSDs for a group, each in a different rack (CRUSH 3.2), with a weighted hash called straw2. The chosen
+//! OSDs that are up form the *acting set*, and the first of them is the *primary*. An *interval* is a
+//! sequence of epochs in which the acting set stays the same and none of its OSDs restarts.
 //!
-//! Clients talk to a *gateway*. It finds the primary in its cached map, forwards the request, and retries if
-//! it gets no answer. `crush.rs`, `gateway.rs`
+//! Clients talk to a *gateway*, which retries a request if the primary does not answer. `crush.rs`,
+//! `gateway.rs`
 //!
-//! The primary appends a write to the group's log, and answers when the whole acting set has it on disk
-//! (3.1). Old entries are trimmed, but their request ids stay, so a repeated request runs once. An OSD
-//! ignores the messages of intervals that have ended, so a replaced primary cannot commit (3.2). `osd.rs`,
-//! `primary.rs`, `store.rs`
+//! The primary appends each write to the group's log (3.1). Old entries are trimmed, but their request ids
+//! stay, so a repeated request runs once. An OSD ignores the messages of intervals that have ended, so a
+//! replaced primary cannot commit (3.2). `osd.rs`, `primary.rs`, `store.rs`
 //!
-//! The primary answers reads from its own copy. To do so it needs a *lease* from the acting set: a promise
-//! that no other primary will serve for a limited time (3.2). `lease.rs`
+//! For reads, the primary needs a *lease*: a promise of the acting set that no other primary will serve for a
+//! limited time (3.2). `lease.rs`
 //!
 //! Each interval begins with *peering*, in which the primary finds every write that may have been
 //! acknowledged (3.4.1). A group with fewer OSDs than the option `min-size` does not peer or serve.
 //! `peering.rs`
 //!
-//! 1. The primary asks the monitors to record in the map that it is alive in this interval (its `up_thru`).
-//!    Later primaries can skip an interval without this record, because it cannot have accepted writes.
+//! 1. The map records that the primary is alive in this interval (its `up_thru`). Later primaries can skip an
+//!    interval without this record, because it cannot have accepted writes.
 //! 2. The primary queries the OSDs of all intervals that may have accepted writes since the group last became
 //!    active. From each such interval, it needs the answer of one OSD that has kept its disk. Otherwise it
 //!    could miss a write, so the group waits in the state *down*.
@@ -57,8 +55,8 @@
 //!    is emptied and *backfilled*: it gets a copy of all objects in the background. Meanwhile it takes part
 //!    in writes, but does not count as a complete copy. `peer.rs`
 //! 5. The primary waits until `min-size` copies are complete, and until the leases of former primaries that
-//!    did not answer have expired. Then all OSDs of the acting set record the group's new
-//!    `last_epoch_started`, and the group is *active*.
+//!    did not answer have expired. Then the acting set records the new `last_epoch_started`, and the group is
+//!    *active*.
 //!
 //! # What must hold
 //!
@@ -100,8 +98,7 @@
 //!
 //! # Try it
 //!
-//! Reads and writes do not involve the monitors, since gateways compute where an object is. But only a new
-//! map from the monitors lets a group go on without a dead OSD.
+//! Reads and writes need no monitor. But only a new map lets a group go on without a dead OSD.
 //!
 //! ```sh
 //! rashomon shell ceph <<'END'

@@ -22,9 +22,8 @@
 //! list of the next r members, its successors, so that it can skip those that fail. Together these are its
 //! *pointers*. `ring.rs`
 //!
-//! **Lookups.** A member knows that its successor owns every position between the two of them. When it is
-//! asked about any other position, it names a member closer to the position, with the help of its *fingers*:
-//! the members at distances 1, 2, 4, 8 and so on. Each step halves the distance (IV-D). `lookup.rs`
+//! **Lookups.** A member's *fingers* are the members at distances 1, 2, 4, 8 and so on. With them, each step
+//! of a lookup halves the distance (IV-D). `lookup.rs`
 //!
 //! **Joining and leaving.** A node looks up its own position, and so finds the member before it. It copies
 //! that member's successor list (*join*). No other node changes anything for it. Until its predecessor learns
@@ -66,9 +65,9 @@
 //! do: every node has reached every other node and has stabilized with its successor, and no pointer has
 //! changed.
 //!
-//! The guarantees for clients also hold only once the ring is repaired. Then all nodes name the right owner
-//! of a key (workload `lookup`), and every element that was acknowledged is in its set (workload `set`).
-//! Before that, a lookup may name a node that has left, and a read may miss elements.
+//! The guarantees for clients also need a repaired ring. Then all nodes name the right owner of a key
+//! (workload `lookup`), and every element that was acknowledged is in its set (workload `set`). Before that,
+//! a lookup may name a node that has left, and a read may miss elements.
 //!
 //! # Disk
 //!
@@ -104,7 +103,7 @@
 //!
 //! # Try it
 //!
-//! Every node finds the same owner of a key, in a few hops. When the owner dies, its successor takes over.
+//! When the owner of a key dies, its successor takes over.
 //!
 //! ```sh
 //! rashomon shell chord --workload lookup <<'END'

@@ -20,11 +20,10 @@
 //! # The protocol
 //!
 //! The *replicas* of a key are the first different nodes clockwise from it (4.3). Dynamo calls their number N
-//! too; the default is 3. The node that a client asks *coordinates* the operation in two phases. It queries
-//! the replicas and merges the copies of a *quorum*, a sufficient number of them. Then it stores the result
-//! on a quorum. `coordinator.rs`
+//! too; the default is 3. The node that a client asks *coordinates* the operation, and waits for a *quorum*,
+//! a sufficient number of replicas. `coordinator.rs`
 //!
-//! The same code provides two systems, which differ in what a quorum is and what a client waits for:
+//! The same code provides two systems:
 //!
 //! |                    | `consistent_hashing`                            | `dynamo`                             |
 //! |--------------------|-------------------------------------------------|--------------------------------------|
@@ -35,10 +34,9 @@
 //! | new replica        | reads a key from former replicas, then serves it | serves a key at once, gets it later |
 //!
 //! **Registers.** Hagit Attiya, Amotz Bar-Noy and Danny Dolev, *Sharing Memory Robustly in Message-Passing
-//! Systems* (1995), build a linearizable register from majorities. It has a single writer, which numbers its
-//! writes. With several writers, each write first queries a majority for the latest version (Nancy Lynch and
-//! Alexander Shvartsman, 1997). Two majorities have a node in common, so each operation finds what was done
-//! before it.
+//! Systems* (1995), build a linearizable register from majorities. The query before a write, which allows
+//! several writers, is by Nancy Lynch and Alexander Shvartsman (1997). Two majorities have a node in common,
+//! so each operation finds what was done before it.
 //!
 //! **Versions.** In `dynamo` each copy has a *version vector*: for each coordinator, how many of its changes
 //! the copy reflects (4.4). It shows whether a copy without some element has not received it yet, or has
@@ -54,12 +52,11 @@
 //! survives.
 //!
 //! **Absent replicas.** In `dynamo` the next nodes on the ring stand in for replicas that do not answer
-//! (4.6). All nodes periodically compare their versions and exchange what is missing, which is called
-//! *anti-entropy*. So a copy reaches its replicas when they return (4.7). `anti_entropy.rs`
+//! (4.6). All nodes periodically exchange what the others lack, which is called *anti-entropy* (4.7).
+//! `anti_entropy.rs`
 //!
 //! **Changes of the ring.** An administrator adds and removes nodes (4.8.1). Each change makes a new ring.
-//! One designated node, the *seed*, numbers these rings. Nodes learn of a new ring by gossip: they
-//! periodically send each other the latest ring that they know. `membership.rs`
+//! One designated node, the *seed*, numbers these rings. Nodes learn of a new ring by gossip. `membership.rs`
 //!
 //! In `consistent_hashing` a node answers only coordinators that use the same ring as itself. A node that
 //! takes over a key reads it from a majority of the former replicas, once these have left the old ring. So
@@ -88,15 +85,15 @@
 //! | `old-rings-end`       | a node that has entered a ring answers no later operation of an earlier ring               |
 //!
 //! The last five invariants apply only to `consistent_hashing`, whose clients see linearizable registers.
-//! Clients of `dynamo` may read old copies. But once the faults are over, every node shows every acknowledged
-//! addition, and no element whose removal was acknowledged. Each register keeps the four session guarantees
-//! at all times: read your writes, monotonic reads, writes follow reads, and monotonic writes.
+//! Once the faults are over, every node of `dynamo` shows every acknowledged addition, and no element whose
+//! removal was acknowledged. Each register keeps the four session guarantees at all times: read your writes,
+//! monotonic reads, writes follow reads, and monotonic writes.
 //!
 //! # Disk
 //!
-//! A node persists a copy before it acknowledges it, and a ring before it answers in it. A coordinator
-//! persists a change of a set before it sends it. Otherwise it could give the same number to another change
-//! after a restart, and replicas would ignore the second change as a duplicate.
+//! A node persists a ring before it answers in it. A coordinator persists a change of a set before it sends
+//! it. Otherwise it could give the same number to another change after a restart, and replicas would ignore
+//! the second change as a duplicate.
 //!
 //! # What is left out
 //!
@@ -124,13 +121,11 @@
 //!   context also has the value, so any node can serve the client at once.
 //! - In Dynamo, a stand-in stores a *hint* that names the replica for which a copy is meant. Here the node
 //!   computes the replicas from the ring, which also works after the ring has changed.
-//! - Dynamo merges membership changes from the gossip of all nodes, without ordering them. Here the seed
-//!   orders them.
+//! - Dynamo merges membership changes without ordering them. Here the seed orders them.
 //!
 //! # Try it
 //!
-//! Any node coordinates a request, and there is no leader. It needs a majority of the key's replicas, so a
-//! node that is cut off refuses to answer.
+//! A coordinator needs a majority of the key's replicas, so a node that is cut off refuses to answer.
 //!
 //! ```sh
 //! rashomon shell consistent_hashing <<'END'
@@ -145,7 +140,7 @@
 //!
 //! # Try it with `dynamo`
 //!
-//! Both sides of a partition accept writes. Afterwards the replicas merge them, so the cart has both items.
+//! Both sides of a partition add an item, and the cart ends up with both.
 //!
 //! ```sh
 //! rashomon shell dynamo <<'END'

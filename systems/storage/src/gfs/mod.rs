@@ -12,32 +12,28 @@
 //! # The protocol
 //!
 //! Files consist of *chunks* of the same size, and each chunk has replicas on several *chunkservers*. The
-//! *master* knows which chunks a file has, and where they are. It never touches their contents: *clients* ask
-//! it where a chunk is, remember that for a while, and then talk to chunkservers (2.3, 2.4).
+//! *master* knows which chunks a file has, and where they are. *Clients* cache these locations (2.3, 2.4).
 //!
 //! The master writes the list of files and chunks to its *operation log*, and replaces a long log by a
 //! checkpoint. The locations are not in the log: chunkservers report them in heartbeats (2.6). A restarted
-//! master appoints no primary (see below) until heartbeats stop reporting unknown replicas, because a replica
-//! that it left out would become stale.
+//! master appoints no primary until heartbeats stop reporting unknown replicas, because a replica that it
+//! left out would become stale.
 //!
-//! **To write**, a client first sends its data to all replicas, along a pipeline in which each passes it on
-//! (3.2). They only keep it in memory. Then the client asks one replica, the *primary*, to write it. The
-//! primary gives each change, called a *mutation*, a serial number and applies it. The other replicas, the
-//! *secondaries*, apply the mutations in the same order. The client gets its answer when every replica has
-//! the mutation. If a replica fails, the replicas may differ in this region, and the client tries again
-//! (3.1). `chunkserver.rs`, `client.rs`
+//! **To write**, a client pushes its data to all replicas, which only keep it in memory (3.2). One replica,
+//! the *primary*, orders the changes, called *mutations*, for the others, the *secondaries*. If a replica
+//! fails, the replicas may differ in this region, and the client tries again (3.1). `chunkserver.rs`,
+//! `client.rs`
 //!
-//! **Record append** lets the primary choose the offset. Many clients can therefore append to one file
-//! without locks. A record that does not fit into the last chunk goes into the next one. A client that tries
-//! again appends the record again: it is in the file *at least once* (3.3).
+//! **Record append** lets many clients append to one file without locks. A record that does not fit into the
+//! last chunk goes into the next one. A client that tries again appends the record again: it is in the file
+//! *at least once* (3.3).
 //!
-//! **A lease** makes a replica the primary for a limited time. The master extends it while clients write and
-//! no replica is missing (3.1).
+//! **The primary's lease** expires. The master extends it while clients write and no replica is missing
+//! (3.1).
 //!
-//! **Versions** identify stale replicas. Before it grants a lease, the master gives the chunk a new
-//! *version*. All replicas that it can reach write that to their disks. A replica that was away reports an
-//! old version, and is deleted (4.4, 4.5). If a chunk has too few replicas, other chunkservers copy it before
-//! the next lease (4.3). `master.rs`
+//! **Versions** identify stale replicas. Each lease begins a new *version* of the chunk, which the replicas
+//! write to their disks. A replica that was away reports an old version, and is deleted (4.4, 4.5). If a
+//! chunk has too few replicas, other chunkservers copy it before the next lease (4.3). `master.rs`
 //!
 //! # What clients can rely on
 //!
@@ -73,9 +69,6 @@
 //! | `caches-expire`        | a client forgets locations in time, if clocks are right and it does not pause | 2.7.1    |
 //! | `leases-end`           | after the faults and the last write, every lease and every copy ends          | 3.1, 4.3 |
 //! | `replicas-restored`    | after the faults, every chunk has enough replicas, and none is stale          | 4.3, 4.4 |
-//!
-//! Replicas stay different where a mutation has failed. Everywhere else they are equal, which `files` checks
-//! with final reads.
 //!
 //! # Why acknowledged writes survive
 //!
@@ -115,8 +108,7 @@
 //!
 //! # Try it
 //!
-//! The primary chooses the offset of each record. A file survives the loss of a chunkserver, and a retried
-//! append may leave its record twice.
+//! A file survives the loss of a chunkserver.
 //!
 //! ```sh
 //! rashomon shell gfs <<'END'

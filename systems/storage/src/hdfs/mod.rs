@@ -14,40 +14,33 @@
 //!
 //! # The protocol
 //!
-//! Files consist of *blocks*, and each block has replicas on several *DataNodes*. The *NameNode* knows which
-//! blocks a file has, and logs every change to that; a checkpoint of its state replaces a long log. Where the
-//! replicas are is not in the log: DataNodes report it in their heartbeats (II.A, II.B, II.D). So a restarted
-//! NameNode is in *safe mode* until heartbeats stop reporting unknown replicas. In safe mode it gives out no
-//! lease or block, and starts no recovery or copy. `namenode.rs`
+//! Files consist of *blocks*, and each block has replicas on several *DataNodes*. Like the master of
+//! [GFS](crate::gfs), the *NameNode* logs which blocks a file has, and learns from heartbeats where the
+//! replicas are (II.A, II.B, II.D). So a restarted NameNode is in *safe mode* until heartbeats stop reporting
+//! unknown replicas. In safe mode it gives out no lease or block, and starts no recovery or copy.
+//! `namenode.rs`
 //!
-//! **One writer.** To write a file, a client needs its *lease*, an exclusive right that expires. The client
-//! renews the lease while the file is open. If it stops renewing, two timeouts apply. After the shorter *soft
-//! limit*, another client can take the lease over. After the *hard limit*, the NameNode closes the file by
-//! itself. `leases.rs`
+//! **One writer.** To write a file, a client needs its *lease*, an exclusive right that expires. If the
+//! client stops renewing it, two timeouts apply. After the shorter *soft limit*, another client can take the
+//! lease over. After the *hard limit*, the NameNode closes the file by itself. `leases.rs`
 //!
-//! **The pipeline.** The client sends packets to the first DataNode of the block, which passes them on to the
-//! next one. The acknowledgement comes from the last one and goes back the same way. So when it reaches the
-//! client, every replica has the packet. When a block is full, the client closes it and asks for the next
-//! one. `writer.rs`, `datanode.rs`
+//! **The pipeline** is the chain of a block's DataNodes, through which each packet passes. When a block is
+//! full, the client closes it and asks for the next one. `writer.rs`, `datanode.rs`
 //!
-//! **Generation stamps** are version numbers of a block. They distinguish replicas that have everything from
-//! those that missed something. Each pipeline has a stamp of its own, which its replicas write to their
-//! disks. The NameNode logs it before the client sends data. Replicas with an earlier stamp are stale, and
-//! are deleted. DataNodes refuse packets with another stamp than theirs.
+//! **Generation stamps** are version numbers of a block. Each pipeline has a stamp of its own, which its
+//! replicas write to their disks. Replicas with an earlier stamp are stale, and are deleted. DataNodes refuse
+//! packets with another stamp than theirs.
 //!
 //! **Pipeline recovery.** If a DataNode does not answer, the client gets a new stamp, and continues with the
 //! others. It sends everything again that was not acknowledged. Later, when the block is complete, the
 //! NameNode restores the number of replicas by having it copied (III.C).
 //!
-//! **Lease recovery.** If the writer is gone, the replicas of its last block may have different lengths. The
-//! NameNode logs that the writer has lost its lease, and chooses a new stamp and a *primary* DataNode. The
-//! primary stops the writer at the replicas that it can reach. It truncates them to the shortest length, and
-//! *finalizes* them with the new stamp: they accept no more values. Then the NameNode closes the file.
+//! **Lease recovery.** The NameNode logs that the writer has lost its lease, and closes the file once a
+//! *primary* DataNode has *finalized* the replicas that it can reach. They then accept no more values.
 //! `recovery.rs`
 //!
-//! **Reading.** The client asks the NameNode where the blocks are, and reads one replica of each. If a block
-//! is still being written, a DataNode shows only the values that all later DataNodes in the pipeline have
-//! acknowledged. `reader.rs`
+//! **Reading.** The client reads one replica of each block. If a block is still being written, a DataNode
+//! shows only the values that all later DataNodes in the pipeline have acknowledged. `reader.rs`
 //!
 //! # What clients can rely on
 //!
@@ -98,8 +91,8 @@
 //! - DataNodes acknowledge a packet when it is on their disks. In HDFS that is `hsync`, while `hflush` only
 //!   needs their memory. So a replica is as good after a restart as before, and a recovery treats all alike.
 //! - The network may lose, repeat and reorder messages, unlike the connections of HDFS. So a packet contains
-//!   everything that is not acknowledged. And the client itself sends a new stamp to each DataNode, and so
-//!   learns which one has failed.
+//!   everything that is not acknowledged. The client itself prepares each DataNode, and so learns which one
+//!   has failed.
 //! - A DataNode remembers which replicas it has deleted, so that a late message cannot create a stale one
 //!   again.
 //! - A file gets a block when its first pipeline is logged. A client that dies earlier leaves replicas that
@@ -108,8 +101,7 @@
 //!
 //! # Try it
 //!
-//! A file has one writer. When that client dies, its lease expires and another client continues the file.
-//! Every flushed value stays.
+//! The writer dies, as in the second picture. Every flushed value stays.
 //!
 //! ```sh
 //! rashomon shell hdfs <<'END'

@@ -22,28 +22,19 @@
 //!
 //! **A group** is a Raft cluster too. Its replicated state consists of its current epoch and its shards. Each
 //! shard is a small key-value store with its own *session table*, which records each client's last request so
-//! that a retry does not run twice. Every change to this state goes through the group's log: the commands of
-//! clients, new configurations, and the data of incoming shards. `shards.rs`, `server.rs`
+//! that a retry does not run twice. Every change to this state goes through the group's log. `shards.rs`,
+//! `server.rs`
 //!
-//! **A move** takes four entries in two logs:
+//! **A move** takes four entries in two logs. Both groups enter the epoch with `Configure`, at which the
+//! former owner freezes the shard. The new owner installs it with `Receive`, and the former owner then
+//! deletes it with `Discard`.
 //!
-//! | log of       | entry       | effect                                                                     |
-//! |--------------|-------------|----------------------------------------------------------------------------|
-//! | former owner | `Configure` | The group enters the epoch. It serves the shard no more, and keeps its state. |
-//! | new owner    | `Configure` | The group enters the epoch, and waits for the state of the shard.          |
-//! | new owner    | `Receive`   | The state arrives, in one or more parts. With the last, the group serves the shard. |
-//! | former owner | `Discard`   | The new owner has confirmed the shard, and the former one deletes it.      |
-//!
-//! Messages can be lost, so the former owner keeps sending all parts of the shard until it gets a
-//! confirmation. Once the new owner has the whole shard, it answers any further part with that confirmation.
+//! The former owner repeats all parts of the shard until the new owner confirms that it has them.
 //!
 //! A group enters an epoch only when all its moves of the previous epoch are finished. So it never has to
 //! hand over a shard that it does not have. The controllers make a configuration only when every group has
 //! finished the latest one. So no group falls far behind, and a shard is served for a while between two
 //! moves, however slow the moves are.
-//!
-//! A server that does not serve a key refuses the request, which then has no effect. Its answer names another
-//! server for the client to try.
 //!
 //! # What must hold
 //!
@@ -59,8 +50,7 @@
 //! | `all-caught-up`     | once the faults are over, every node applies what others of its group have      |
 //!
 //! The invariants of [`raft`](rashomon_consensus::raft) must hold in each group. Clients see registers and
-//! sets that are linearizable. After all faults, every key must be served again: the final reads of a run
-//! check that.
+//! sets that are linearizable.
 //!
 //! # Why a shard has one owner at a time
 //!
@@ -72,8 +62,8 @@
 //! committed before the read arrived. If the new owner had already served the shard by then, that state
 //! includes the `Configure`, so the former owner refuses the read.
 //!
-//! A client that gets no answer repeats its request, perhaps at another group. The first attempt may have run
-//! before the shard moved. So the session table moves with the shard.
+//! A client may repeat a request at the new owner, although it has run before the move. So the session table
+//! moves with the shard.
 //!
 //! # Deadlock
 //!
@@ -95,15 +85,13 @@
 //!
 //! # Departures
 //!
-//! - In MIT's exercise, clients fetch configurations. Here they ask any server, and follow the hint in its
-//!   refusal.
+//! - In MIT's exercise, clients fetch configurations. Here they follow the hint in a server's refusal.
 //! - In MIT's exercise, the controller asks groups to freeze, install and delete shards. Here the groups do
 //!   this by themselves.
 //!
 //! # Try it
 //!
-//! Shards move between the groups all the time, and take their keys with them. The groups go on without the
-//! controllers.
+//! Shards move all the time, and the groups go on without the controllers.
 //!
 //! ```sh
 //! rashomon shell sharding <<'END'
