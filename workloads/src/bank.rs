@@ -27,7 +27,8 @@ pub struct Bank {
     last_transfer: u32,
 }
 
-const OPTIONS: &[WorkloadOption] = &options::with_lifetime(Reads.of(40, (10, 90)), 3, 150);
+/// A read conflicts with every transfer of its bank, so with more reads hardly any transfer would commit.
+const OPTIONS: &[WorkloadOption] = &options::with_lifetime(Reads.of(40, (10, 50)), 3, 150);
 /// The largest amount of a transfer.
 const MAX_MOVED: i64 = 5;
 impl Bank {

@@ -54,8 +54,8 @@ fn errors_name_file_line_and_reason() {
     );
     wrong("{\"version\":1,\"system\":\"raft\",\n\n\"nods\":3}", "plan.json:3: unknown field `nods`");
     wrong(
-        "{\"version\":1,\"system\":\"chord\",\"workload\":\"lookup\",\n\"keys\":{\"ops\":9}}",
-        "plan.json:2: the keys of the workload lookup are fixed",
+        "{\"version\":1,\"system\":\"chord\",\"workload\":\"lookup\",\n\"workload-options\":{\"keys\":9}}",
+        "plan.json:2: unknown option `keys` of the workload lookup",
     );
     wrong("{\"version\":7,\"system\":\"raft\"}", "plan.json:1: version 7 of the plan format");
     wrong("{\"version\":1,\"system\":\"raft\",\n\"nodes\":0}", "plan.json:2: 0 nodes");

@@ -12,8 +12,9 @@ use super::ScheduledOp;
 /// A workload that repeats listed operations. The original workload turns them into requests.
 pub(crate) struct ScheduledClients {
     inner: Box<dyn Workload>,
-    /// The remaining operations of each thread, in order of time.
-    threads: Vec<VecDeque<(Time, Invocation)>>,
+    /// The remaining operations of each thread, each with its time and its position in the list. The
+    /// position orders the operations of a burst, which have the same time.
+    threads: Vec<VecDeque<((Time, usize), Invocation)>>,
 }
 
 impl ScheduledClients {
@@ -26,9 +27,9 @@ impl ScheduledClients {
         let places: BTreeMap<u64, usize> =
             clients.iter().enumerate().map(|(place, (process, _))| (*process, place)).collect();
         let mut threads = vec![VecDeque::new(); clients.len()];
-        for op in ops {
+        for (position, op) in ops.iter().enumerate() {
             let invocation = Invocation { node: Some(op.node), ..op.invocation.clone() };
-            threads[places[&op.process]].push_back((Time::ZERO + op.at, invocation));
+            threads[places[&op.process]].push_back(((Time::ZERO + op.at, position), invocation));
         }
         ScheduledClients { inner, threads }
     }
@@ -38,11 +39,11 @@ impl Generator<Invocation> for ScheduledClients {
     fn next(&mut self, context: &mut GeneratorContext<'_>) -> Next<Invocation> {
         let next = |thread: &usize| self.threads[*thread].front().map(|(at, _)| (*at, *thread));
         match context.free.iter().filter_map(next).min() {
-            Some((at, thread)) if at <= context.now => {
+            Some(((at, _), thread)) if at <= context.now => {
                 let (_, invocation) = self.threads[thread].pop_front().expect("it was there a moment ago");
                 Next::Do(thread, self.inner.repeat(thread, invocation))
             }
-            Some((at, _)) => Next::Wait(Some(at)),
+            Some(((at, _), _)) => Next::Wait(Some(at)),
             // More faults may follow, so the run continues to its time limit.
             None => Next::Wait(None),
         }
@@ -68,6 +69,10 @@ impl Workload for ScheduledClients {
 
     fn set_nodes(&mut self, serving: &dyn Fn(&str) -> Vec<NodeId>) {
         self.inner.set_nodes(serving);
+    }
+
+    fn shares_key(&self, one: &Invocation, other: &Invocation) -> bool {
+        self.inner.shares_key(one, other)
     }
 
     fn is_pinned(&self, invocation: &Invocation) -> bool {

@@ -10,7 +10,7 @@ mod file;
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use rashomon_core::generator::Invocation;
+use rashomon_core::generator::{Invocation, Mix};
 use rashomon_core::{History, Kind, Link, NodeId, Process, Time};
 use rashomon_results::{ScheduleEntry, Shrunk};
 use rashomon_sim::Override;
@@ -121,7 +121,7 @@ impl Schedule {
         if self.generated {
             return self.plan.clone();
         }
-        Plan { rate: 0, concurrency: self.clients().len(), ..self.plan.clone() }
+        Plan { rate: 0, mix: Mix::default(), concurrency: self.clients().len(), ..self.plan.clone() }
     }
 
     /// The workload that repeats the listed operations.

@@ -328,16 +328,20 @@ fn lost_writes_are_found_by_every_workload() {
 #[test]
 fn the_final_requests_show_whether_locks_are_free_and_queues_are_empty() {
     crate::register_systems();
+    for (workload, bug, anomaly) in [
+        ("mutex", "volatile-release", "unreadable"),
+        ("kafka", "first-commit", "lost-commit"),
+        ("ack-queue", "lost-acks", "stuck-element"),
+    ] {
+        let is_found = |seed: &u64| {
+            let verdict = verdict(workload, &format!("[{bug:?}]"), *seed);
+            verdict.checkers.iter().flat_map(|checker| &checker.anomalies).any(|one| one.name == anomaly)
+        };
+        let found = (0..10).filter(is_found).count();
+        // A commit with an unknown outcome exempts its log, and a short run has few logs.
+        assert!(found >= 7, "{bug} was found in {found} of 10 seeds");
+    }
     for seed in 0..3 {
-        for (workload, bug, anomaly) in [
-            ("mutex", "volatile-release", "unreadable"),
-            ("kafka", "first-commit", "lost-commit"),
-            ("ack-queue", "lost-acks", "stuck-element"),
-        ] {
-            let verdict = verdict(workload, &format!("[{bug:?}]"), seed);
-            let mut anomalies = verdict.checkers.iter().flat_map(|checker| &checker.anomalies);
-            assert!(anomalies.any(|one| one.name == anomaly), "{bug}, seed {seed}: {}", verdict.summary);
-        }
         let verdict = verdict("ack-queue", r#"["one-at-a-time"]"#, seed);
         assert_eq!(verdict.valid, Validity::Valid, "seed {seed}: {}", verdict.summary);
     }

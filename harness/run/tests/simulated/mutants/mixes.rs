@@ -2,6 +2,8 @@
 //!
 //! The mixes follow from `PROPTEST_RNG_SEED`, and `RASHOMON_EFFORT` multiplies their number.
 
+use std::time::Duration;
+
 use rashomon_core::generator::{Arrivals, Mix, MixOption};
 use rashomon_core::{Seed, Validity};
 use rashomon_plan::Plan;
@@ -31,7 +33,7 @@ fn mixed_plans(faults: &str) -> impl Iterator<Item = (&'static WorkloadInfo, Pla
 
 #[test]
 fn a_correct_system_is_valid_under_every_mix() {
-    for (workload, plan) in mixed_plans(r#"["kill", "partition"]"#) {
+    for (workload, plan) in mixed_plans(r#"["kill", "pause"]"#) {
         let plan = Plan { rate: 200, ..plan };
         let verdict = in_wrapped_simulation(&plan, &mut MutantWorld::start(&plan, None));
         let name = format!("{}, seed {}, {}", workload.name, plan.seed, plan.mix);
@@ -48,10 +50,15 @@ fn no_mix_hides_a_mutant() {
             if survivors().any(|line| is_listed_in(line, workload.name, &mutant)) {
                 continue;
             }
-            let (verdict, refused) = run(&plan, &mutant);
-            if !is_caught(workload, &refused, &verdict) {
+            // A mix may make the request that shows a mistake rare, so a survivor gets a run of the usual size.
+            let longer = Plan { time_limit: Duration::from_secs(15), rate: 500, ..plan.clone() };
+            let catches = |plan| {
+                let (verdict, refused) = run(plan, &mutant);
+                is_caught(workload, &refused, &verdict)
+            };
+            if !catches(&plan) && !catches(&longer) {
                 let name = format!("{} | {:?} | {}", workload.name, mutant.mutation, mutant.request);
-                errors.push(format!("{name}, seed {}, {}: {}", plan.seed, plan.mix, verdict.summary));
+                errors.push(format!("{name}, seed {}, {}", plan.seed, plan.mix));
             }
         }
     }
