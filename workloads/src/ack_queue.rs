@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use rashomon_core::generator::{Generator, GeneratorContext, Invocation, Keys, Next, WorkloadOption};
 use rashomon_core::rpc::Body;
-use rashomon_core::{Kind, Op, Phase, Rng, Value};
+use rashomon_core::{Kind, NodeId, Op, Phase, Rng, Value};
 use serde_json::json;
 
 use crate::Field;
@@ -28,8 +28,10 @@ pub struct AckQueue {
     keys: Keys,
     last_enqueued: i64,
     /// The `ack` that each thread must send next, for the element that it has received. The same thread sends
-    /// it, because a receipt may be valid only on the connection that got it.
+    /// it to the same node, because a receipt may be valid only on the connection that got it.
     acks: BTreeMap<usize, Invocation>,
+    /// The nodes that serve `ack`.
+    servers: Vec<NodeId>,
     /// The elements that still get no `ack` for their first delivery.
     to_drop: BTreeSet<i64>,
     /// The queues and elements of the current round of final receives. `None` before the first.
@@ -83,17 +85,20 @@ impl AckQueue {
             keys: Keys::of(OPTIONS),
             last_enqueued: 0,
             acks: BTreeMap::new(),
+            servers: Vec::new(),
             to_drop: BTreeSet::new(),
             delivered: None,
             rounds: BTreeMap::new(),
         }
     }
-}
 
-/// The `ack` that follows this event, if it delivered an element.
-fn ack(op: &Op) -> Option<Invocation> {
-    let key = op.key.as_ref().filter(|_| op.kind == Kind::Ok && op.f == "receive" && !op.value.is_null())?;
-    Some(Invocation::new("ack", key, op.value.clone()))
+    /// The `ack` that follows this event, if it delivered an element.
+    fn ack(&self, op: &Op) -> Option<Invocation> {
+        let key = op.key.as_ref().filter(|_| op.kind == Kind::Ok && op.f == "receive" && !op.value.is_null())?;
+        let node = op.node.as_ref().and_then(|name| name.parse().ok());
+        let node = node.filter(|node| self.servers.contains(node));
+        Some(Invocation { node, ..Invocation::new("ack", key, op.value.clone()) })
+    }
 }
 
 fn final_receive(key: &String) -> Invocation {
@@ -120,7 +125,11 @@ impl Generator<Invocation> for AckQueue {
         if op.kind == Kind::Invoke && op.phase() == Phase::Final {
             self.delivered.get_or_insert_default();
         }
-        let Some(ack) = ack(op) else { return };
+        if op.kind == Kind::Info {
+            // A receipt ends with the process that got it.
+            self.acks.remove(&thread);
+        }
+        let Some(ack) = self.ack(op) else { return };
         let element = ack.value["value"].as_i64().unwrap_or_default();
         if let Some(delivered) = &mut self.delivered {
             delivered.extend(ack.key.clone().map(|key| (key, element)));
@@ -161,6 +170,14 @@ impl Workload for AckQueue {
         }
     }
 
+    fn set_nodes(&mut self, serving: &dyn Fn(&str) -> Vec<NodeId>) {
+        self.servers = serving("ack");
+    }
+
+    fn is_pinned(&self, invocation: &Invocation) -> bool {
+        invocation.f == "ack" && invocation.node.is_some()
+    }
+
     fn write_again(&mut self, write: &Invocation, _rng: &mut Rng) -> Option<Invocation> {
         self.last_enqueued += 1;
         Some(Invocation::new("enqueue", write.key.clone()?, self.last_enqueued))
@@ -193,7 +210,7 @@ impl Workload for AckQueue {
     /// Receives and acknowledges until the queue is empty.
     fn after_final(&self, invocation: &Invocation, completion: &Op) -> Option<Invocation> {
         match (&*invocation.f, completion.kind) {
-            ("receive", Kind::Ok) => ack(completion),
+            ("receive", Kind::Ok) => self.ack(completion),
             _ => invocation.key.as_ref().map(final_receive),
         }
     }

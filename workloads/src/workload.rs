@@ -119,7 +119,7 @@ pub trait Workload: Generator<Invocation> {
     /// Called before the first operation. `serving` returns the nodes that serve a given type of request.
     fn set_nodes(&mut self, _serving: &dyn Fn(&str) -> Vec<NodeId>) {}
 
-    /// Whether an operation asks a node about itself. Its client then tries no other node.
+    /// Whether only one node can answer an operation. Its client then tries no other node.
     fn is_pinned(&self, _invocation: &Invocation) -> bool {
         false
     }

@@ -6,6 +6,7 @@ use std::pin::Pin;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
+use rashomon_core::Value;
 use rashomon_core::client::Attempt;
 use rashomon_core::rpc::{Body, ErrorCode, RpcError};
 use rustix::net::{RecvFlags, recv};
@@ -40,6 +41,9 @@ pub trait Endpoint: Debug + Send + Sync {
 
     /// Closes idle connections now, and the others after their current request.
     fn close_connections(&self);
+
+    /// Closes the connection of a client that sends no further request, if it has one of its own.
+    fn end_session(&self, _session: u64) {}
 }
 
 /// How requests are sent over a connection.
@@ -49,6 +53,9 @@ pub(crate) trait Protocol: Debug + Send + Sync {
 
     /// Whether servers of this protocol are assumed to keep connections open.
     const KEEP_ALIVE: KeepAlive = KeepAlive::Supported;
+
+    /// Whether a request can leave state in its connection, such as a lock or a temporary table.
+    const HAS_STATE: bool = false;
 
     /// Prepares a new connection.
     fn connection(&self, stream: TcpStream) -> Self::Connection;
@@ -92,7 +99,8 @@ pub(crate) trait Connection: Debug + Send {
 
 /// The endpoint of a node that speaks the protocol `P`.
 ///
-/// All clients share a pool of connections. That is safe because each request carries its client's session.
+/// Each client has its own connection if connections [have state](Protocol::HAS_STATE). Otherwise all clients
+/// share a pool.
 #[derive(Debug)]
 pub(crate) struct Server<P: Protocol> {
     address: Address,
@@ -103,8 +111,8 @@ pub(crate) struct Server<P: Protocol> {
 /// The idle connections to a node.
 #[derive(Debug)]
 struct Idle<C> {
-    /// The connections, each with the time of its last reply.
-    connections: Vec<(C, Instant)>,
+    /// The connections, each with the session that owns it, and the time of its last reply.
+    connections: Vec<(C, Option<u64>, Instant)>,
     keep_alive: KeepAlive,
     /// How often all connections were closed. Those of earlier generations are discarded.
     generation: u64,
@@ -125,6 +133,10 @@ impl<P: Protocol> Endpoint for Server<P> {
         idle.generation += 1;
         idle.connections.clear();
     }
+
+    fn end_session(&self, session: u64) {
+        self.idle().connections.retain(|(_, owner, _)| *owner != Some(session));
+    }
 }
 
 impl<P: Protocol> Server<P> {
@@ -136,7 +148,8 @@ impl<P: Protocol> Server<P> {
 
     async fn attempt(&self, socket: NewSocket<'_>, request: &Body, time_left: TimeLeft<'_>) -> Attempt {
         let generation = self.idle().generation;
-        let idle = self.take_idle(time_left).await;
+        let owner = request.get("session").and_then(Value::as_u64).filter(|_| P::HAS_STATE);
+        let idle = self.take_idle(owner, time_left).await;
         let is_reused = idle.is_some();
         let connection = match idle {
             Some(connection) => Some(Ok(connection)),
@@ -154,7 +167,7 @@ impl<P: Protocol> Server<P> {
         }
         let reason = match result {
             Some(Ok(attempt)) => {
-                self.keep(connection, generation);
+                self.keep(connection, owner, generation);
                 return attempt;
             }
             Some(Err(Attempt::Indeterminate(reason))) => reason,
@@ -185,9 +198,13 @@ impl<P: Protocol> Server<P> {
         }
     }
 
-    async fn take_idle(&self, time_left: TimeLeft<'_>) -> Option<P::Connection> {
+    async fn take_idle(&self, owner: Option<u64>, time_left: TimeLeft<'_>) -> Option<P::Connection> {
         loop {
-            let (connection, replied) = self.idle().connections.pop()?;
+            let (connection, _, replied) = {
+                let connections = &mut self.idle().connections;
+                let position = connections.iter().rposition(|(_, other, _)| *other == owner)?;
+                connections.remove(position)
+            };
             let keep_alive = self.idle().keep_alive;
             match keep_alive {
                 KeepAlive::Supported => {}
@@ -206,12 +223,12 @@ impl<P: Protocol> Server<P> {
         }
     }
 
-    fn keep(&self, connection: P::Connection, generation: u64) {
+    fn keep(&self, connection: P::Connection, owner: Option<u64>, generation: u64) {
         let mut idle = self.idle();
         let is_current = generation == idle.generation;
         let is_reusable = connection.is_reusable() && idle.keep_alive != KeepAlive::Unsupported;
         if is_current && is_reusable && idle.connections.len() < MAX_IDLE {
-            idle.connections.push((connection, Instant::now()));
+            idle.connections.push((connection, owner, Instant::now()));
         }
     }
 

@@ -91,7 +91,7 @@ pub enum Outcome {
     /// The node executed the op, and nothing changed, because its precondition did not hold. The text says
     /// what was found.
     Mismatch(NodeId, String),
-    /// The op may or may not take effect.
+    /// The op may or may not take effect, or its client has lost its state. Either ends the process.
     Info(Reason),
     /// The node claimed success, with a complete reply that cannot be right. The text says why.
     Malformed(NodeId, String),

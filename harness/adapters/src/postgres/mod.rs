@@ -70,6 +70,8 @@ impl Connection for PostgresConnection {
 impl Protocol for Postgres {
     type Connection = PostgresConnection;
 
+    const HAS_STATE: bool = true;
+
     fn connection(&self, stream: TcpStream) -> PostgresConnection {
         PostgresConnection { stream, input: BytesMut::new(), state: None, may_have_effect: false }
     }

@@ -35,7 +35,7 @@ pub struct Call {
 /// Which connection to a node a client uses.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum ClientConnection {
-    /// Any idle connection of the workload.
+    /// One of the connections of the workload.
     #[default]
     Pooled,
     /// One of the reserved connections, which stay available while all others are blocked.
@@ -271,6 +271,14 @@ pub trait World {
 
     /// Starts a call, which ends with an [`Event::Completion`]. A process has at most one open call.
     fn call(&mut self, call: Call);
+
+    /// Frees the connections and client programs of a process that makes no further call.
+    fn end_process(&mut self, _process: u64) {}
+
+    /// When a call last waited for a client program to start. [`Self::call_limit`] leaves out that wait.
+    fn last_client_start(&self) -> Time {
+        Time::ZERO
+    }
 
     /// Maximum active time of a call.
     fn call_limit(&self) -> Duration {

@@ -19,7 +19,7 @@ mod diversion;
 #[cfg(test)]
 mod tests;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddrV4;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, OnceLock, PoisonError};
@@ -122,15 +122,14 @@ impl AnyServer {
         Ok(AnyServer::Tcp(endpoints, values.collect()))
     }
 
-    /// Makes one attempt. Also returns the time that a client program needed to start, which does not count
-    /// towards the timeout.
+    /// Makes one attempt.
     async fn request(
         &self,
         connector: &Connector,
         request: &Body,
         connection: ClientConnection,
         time_left: TimeLeft<'_>,
-    ) -> (Attempt, Duration) {
+    ) -> Tried {
         let error = OnceLock::new();
         let socket = &|| connector.socket().inspect_err(|new| drop(error.set(format!("no socket: {new}"))));
         let attempt = match self {
@@ -140,7 +139,7 @@ impl AnyServer {
                     ClientConnection::Reserved => servers.last(),
                     ClientConnection::New => servers.last().inspect(|server| server.close_connections()),
                 };
-                let Some(server) = server else { return (Attempt::Refused, Duration::ZERO) };
+                let Some(server) = server else { return Attempt::Refused.into() };
                 let filled =
                     (!values.is_empty()).then(|| values.clone().into_iter().chain(request.clone()).collect());
                 server.request(socket, filled.as_ref().unwrap_or(request), time_left).await
@@ -151,8 +150,16 @@ impl AnyServer {
             AnyServer::Command(client) => return client.request(request, time_left).await,
         };
         match error.get() {
-            Some(error) if attempt == Attempt::Refused => (unsent(error), Duration::ZERO),
-            _ => (attempt, Duration::ZERO),
+            Some(error) if attempt == Attempt::Refused => unsent(error).into(),
+            _ => attempt.into(),
+        }
+    }
+
+    fn end_session(&self, session: u64) {
+        match self {
+            AnyServer::Tcp(servers, _) => servers.iter().for_each(|server| server.end_session(session)),
+            AnyServer::Stdio(server) => server.end_session(session),
+            AnyServer::Command(client) => client.end_session(session),
         }
     }
 
@@ -163,6 +170,21 @@ impl AnyServer {
             // Client programs manage their own connections.
             AnyServer::Command(_) => {}
         }
+    }
+}
+
+/// An attempt that has ended.
+struct Tried {
+    attempt: Attempt,
+    /// The time that a client program needed to start, which does not count towards the timeout.
+    start_time: Duration,
+    /// Whether the client has lost the copy of the client program that had served it.
+    has_lost_copy: bool,
+}
+
+impl From<Attempt> for Tried {
+    fn from(attempt: Attempt) -> Tried {
+        Tried { attempt, start_time: Duration::ZERO, has_lost_copy: false }
     }
 }
 
@@ -251,6 +273,20 @@ impl ClientPool {
         }
     }
 
+    /// Frees the connections and client programs of a client that makes no further call.
+    pub(crate) fn end_session(&self, session: u64) {
+        self.shared.servers.keys().for_each(|node| self.shared.server(*node).end_session(session));
+    }
+
+    /// When a call last waited for a client program to start.
+    pub(crate) fn last_start(&self) -> Time {
+        let last_start = |node: &NodeId| match &*self.shared.server(*node) {
+            AnyServer::Command(client) => Some(client.last_start()),
+            AnyServer::Tcp(..) | AnyServer::Stdio(_) => None,
+        };
+        self.shared.servers.keys().filter_map(last_start).max().unwrap_or_default()
+    }
+
     /// Where the results of calls go while the world is busy.
     pub(crate) fn diversion(&self) -> &Diversion {
         &self.shared.diversion
@@ -296,7 +332,7 @@ impl Shared {
         mut body: Body,
         connection: ClientConnection,
     ) {
-        let mut is_extended = false;
+        let mut extended = BTreeSet::new();
         let mut is_first = true;
         let mut hidden_error = None;
         let mut outcome = loop {
@@ -309,7 +345,7 @@ impl Shared {
                     let time_left = &|| until.since(self.active_now());
                     let traced = TracedAttempt { tracer: &self.tracer, process, node, attempt: msg_id };
                     traced.request(self.clock.now(), &body);
-                    let (attempt, start_time) =
+                    let Tried { attempt, start_time, has_lost_copy } =
                         self.server(node).request(&self.connector, &body, connection, time_left).await;
                     traced.answer(self.clock.now(), &attempt);
                     presence.record(&attempt);
@@ -326,13 +362,19 @@ impl Shared {
                     is_first = false;
                     let is_late = self.active_now() >= until + start_time;
                     attempts.ended(if is_late { attempt.timed_out() } else { attempt });
-                    // Extend the deadline only once, so that the operation ends even if a client keeps
-                    // crashing.
-                    if !start_time.is_zero() && !is_extended {
-                        is_extended = true;
+                    // Extend the deadline only once for each node, so that the operation ends even if a
+                    // client keeps crashing.
+                    if !start_time.is_zero() && extended.insert(node) {
                         attempts.extend(start_time);
                     }
                     presence.request_ends();
+                    if has_lost_copy {
+                        // Another copy lacks the state of this process, so not even a read is repeated.
+                        break match attempts.conclude() {
+                            Outcome::Fail(reason) => Outcome::Info(reason),
+                            other => other,
+                        };
+                    }
                 }
                 Step::Pause(until) => sleep(until.since(self.active_now())).await,
                 Step::Finish(outcome) => {

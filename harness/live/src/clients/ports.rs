@@ -26,4 +26,8 @@ impl Endpoint for Ports {
     fn close_connections(&self) {
         self.by_request.values().chain([&self.default]).for_each(|endpoint| endpoint.close_connections());
     }
+
+    fn end_session(&self, session: u64) {
+        self.by_request.values().chain([&self.default]).for_each(|endpoint| endpoint.end_session(session));
+    }
 }

@@ -487,6 +487,14 @@ impl World for LiveWorld {
         }
     }
 
+    fn end_process(&mut self, process: u64) {
+        self.clients.end_session(process);
+    }
+
+    fn last_client_start(&self) -> Time {
+        self.clients.last_start()
+    }
+
     fn call_limit(&self) -> Duration {
         self.clients.policy.deadline
     }

@@ -95,7 +95,7 @@ fn attempt(request: &Value, replies: Vec<Vec<u8>>) -> (Attempt, Vec<String>) {
                 &|| Duration::from_mins(1),
             )
             .await
-            .0
+            .attempt
     });
     (attempt, thread.join().unwrap())
 }

@@ -135,6 +135,7 @@ pub(super) fn completion_of(
             None => not_ok(Kind::Fail, reason, node),
         },
         Outcome::Fail(reason) => not_ok(Kind::Fail, reason.text, open.first),
+        Outcome::Info(reason) if open.is_read => not_ok(Kind::Fail, reason.text, open.first),
         Outcome::Info(reason) => not_ok(Kind::Info, reason.text, open.first),
     };
     (op, None)

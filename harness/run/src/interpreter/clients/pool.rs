@@ -52,7 +52,7 @@ impl Open {
 }
 
 /// A client thread. As in Jepsen, it runs one logical *process* at a time, and gets a new process after an
-/// operation with an unknown outcome.
+/// operation with an unknown outcome, or after the loss of its client program.
 struct Thread {
     process: u64,
     sequence: u64,
@@ -109,6 +109,10 @@ impl ClientPool {
     pub(crate) fn resume(&mut self, paused: Vec<usize>) {
         self.free.extend(paused);
         self.free.sort_unstable();
+    }
+
+    pub(crate) fn process(&self, thread: usize) -> u64 {
+        self.threads[thread].process
     }
 
     /// The node that a thread prefers.

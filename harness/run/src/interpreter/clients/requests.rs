@@ -135,11 +135,12 @@ impl Clients<'_> {
         }
     }
 
-    /// Passes a completion to the workload.
-    pub(crate) fn update_workload(&mut self, Completed { open, op, .. }: &Completed) {
-        if self.load.is_unrecorded && op.kind == Kind::Fail {
-            // The write at the end of a run may fail because its object is full. Reporting it to the workload
-            // as indeterminate makes the workload move on to a new key.
+    /// Passes a completion to the workload. If the process ends, the workload sees an `info`, and so forgets
+    /// the state of that client.
+    pub(crate) fn update_workload(&mut self, Completed { open, op, .. }: &Completed, ends_process: bool) {
+        // The write at the end of a run may fail because its object is full. Reporting it to the workload as
+        // indeterminate makes the workload move on to a new key.
+        if op.kind == Kind::Fail && (ends_process || self.load.is_unrecorded) {
             self.generator.update(open.thread, &Op { kind: Kind::Info, ..op.clone() });
         } else {
             self.generator.update(open.thread, op);
@@ -186,8 +187,10 @@ impl Clients<'_> {
         if self.plan.system.kind.is_black_box() {
             samples.extend(samples_by_error(completed));
         }
-        // An abort does not say which node has answered.
-        if answered.is_some() || result.is_error() {
+        // An abort does not say which node has answered. A pinned `ack` follows its `receive` to the leader,
+        // so it does not show that every node executes it.
+        let follows = !open.is_read && !open.is_write && self.workload().is_pinned(&open.invocation);
+        if !follows && (answered.is_some() || result.is_error()) {
             let is_passed_on = answered.is_some_and(|node| node != open.first);
             let signal = Signal::OperationAt(open.invocation.f.clone(), open.first);
             samples.push((signal, if is_passed_on { SampleResult::Error } else { result }));

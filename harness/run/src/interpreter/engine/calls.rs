@@ -66,6 +66,7 @@ impl Interpreter<'_> {
             self.report_rejection(&open.invocation, &reason.text);
         }
         let raw_reply = self.raw_reply(&open.invocation, &outcome);
+        let is_info = matches!(outcome, Outcome::Info(_));
         let mut completed =
             self.clients.complete(self.now(), process, open, outcome, self.world.call_limit());
         completed.reply = reply;
@@ -75,7 +76,8 @@ impl Interpreter<'_> {
             let stored = self.write(Op { error: error.clone().or(raw_reply), ..completed.op })?;
             completed.op = Op { error, ..stored };
         }
-        self.clients.update_workload(&completed);
+        let ends_process = is_info || completed.op.kind == Kind::Info;
+        self.clients.update_workload(&completed, ends_process);
         if let Some(reason) = &completed.malformed {
             self.report_reply(is_damaged, &completed, reason)?;
         } else if has_reply {
@@ -96,8 +98,10 @@ impl Interpreter<'_> {
         if let Some(meter) = &mut self.measurement.meter {
             meter.completed(process, &completed, self.plan, self.clients.workload());
         }
-        if completed.op.kind == Kind::Info {
-            // The operation may still take effect, so this process must not do anything else.
+        if ends_process {
+            // The operation may still take effect, or the client has lost its state. So this process must not
+            // do anything else.
+            self.world.end_process(process);
             self.clients.pool.retire(completed.open.thread);
             // A fault may end a process long after its injection, and a client notices that first.
             if self.faults.active_crashes() > 0 {

@@ -68,6 +68,11 @@ impl<'a> Interpreter<'a> {
         self.clients.pool.add_thread(home)
     }
 
+    /// Frees what the world keeps for a client of [`Self::new_client`] that has finished.
+    pub(crate) fn end_client(&mut self, thread: usize) {
+        self.world.end_process(self.clients.pool.process(thread));
+    }
+
     /// Lets the workload accept, complete or refuse an operation that it did not generate.
     pub(crate) fn adopt(&mut self, thread: usize, invocation: &mut Invocation) -> Result<(), String> {
         self.clients.workload_mut().adopt(thread, invocation)
@@ -84,7 +89,10 @@ impl<'a> Interpreter<'a> {
         self.world.call(Call::new(own, nodes, body));
         loop {
             match self.world.poll(self.world.now() + TICK) {
-                Some(Event::Completion { process, outcome }) if process == own => return Ok(outcome),
+                Some(Event::Completion { process, outcome }) if process == own => {
+                    self.world.end_process(own);
+                    return Ok(outcome);
+                }
                 Some(event) => drop(self.handle_event(event, &mut ())?),
                 None => self.tick()?,
             }
@@ -271,10 +279,14 @@ impl<'a> Interpreter<'a> {
         Ok(self.handle_event(event, &mut ())?)
     }
 
-    /// Waits up to one client timeout for the open operations. Those still open then are recorded as `info`.
+    /// Waits up to one client timeout for the open operations. Those still open then end their process.
     pub(crate) fn drain(&mut self, watcher: &mut dyn Watcher) -> Fallible {
-        let end = self.deadline(self.now(), self.world.call_limit() + TICK);
-        while !self.clients.pool.is_idle() && !end.has_passed(self.now()) {
+        let (begun, limit) = (self.now(), self.world.call_limit() + TICK);
+        while !self.clients.pool.is_idle() {
+            let end = self.deadline(begun.max(self.world.last_client_start()), limit);
+            if end.has_passed(self.now()) {
+                break;
+            }
             if self.has_stalled_too_long() {
                 self.reporter.record.ended = Ended::Stalled;
                 break;

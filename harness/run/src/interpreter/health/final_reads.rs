@@ -128,6 +128,9 @@ pub(crate) fn read_all(
         }
     }
     run.drain(&mut ())?;
+    for thread in readers.keys() {
+ run.end_client(*thread);
+ }
     let missing: usize = readers.values().map(|reader| reader.left.len()).sum();
     let missing_text = format!("{missing} of {} final reads are missing", done + missing);
     for mut reader in readers.into_values() {
@@ -195,7 +198,8 @@ fn send_due_reads(
         *open += 1;
         reader.is_open = true;
         reader.due = None;
-        let read = Invocation { node: Some(reader.node), ..reader.left[0].clone() };
+        let mut read = reader.left[0].clone();
+        read.node = read.node.filter(|_| run.workload().is_pinned(&read)).or(Some(reader.node));
         run.invoke(*thread, read, reader.fallback)?;
     }
     Ok(later.into_iter().min())

@@ -152,7 +152,11 @@ fn unserved(
             )
         })
     })?;
-    let failed = await_open(run)?.into_iter().filter(|completed| completed.op.kind != Kind::Ok);
+    let ended = await_open(run)?;
+    for completed in &ended {
+ run.end_client(completed.open.thread);
+ }
+    let failed = ended.into_iter().filter(|completed| completed.op.kind != Kind::Ok);
     let mut nodes: Vec<NodeId> = failed.filter_map(|completed| completed.open.invocation.node).collect();
     nodes.sort_unstable();
     Ok(nodes)
