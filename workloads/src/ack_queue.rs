@@ -94,7 +94,8 @@ impl AckQueue {
 
     /// The `ack` that follows this event, if it delivered an element.
     fn ack(&self, op: &Op) -> Option<Invocation> {
-        let key = op.key.as_ref().filter(|_| op.kind == Kind::Ok && op.f == "receive" && !op.value.is_null())?;
+        let key =
+            op.key.as_ref().filter(|_| op.kind == Kind::Ok && op.f == "receive" && !op.value.is_null())?;
         let node = op.node.as_ref().and_then(|name| name.parse().ok());
         let node = node.filter(|node| self.servers.contains(node));
         Some(Invocation { node, ..Invocation::new("ack", key, op.value.clone()) })
@@ -223,5 +224,27 @@ impl Workload for AckQueue {
             self.acks.remove(&thread);
         }
         Ok(())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use rashomon_core::Process;
+
+    use super::*;
+
+    #[test]
+    fn only_the_process_and_the_node_of_a_delivery_get_its_ack() {
+        let mut queue = AckQueue::new();
+        queue.set_nodes(&|_| NodeId::first(3));
+        let op = |kind, value| Op {
+            key: Some("0".to_owned()),
+            node: Some("n2".to_owned()),
+            ..Op::new(Process::Client(0), kind, "receive", value)
+        };
+        queue.update(0, &op(Kind::Ok, json!({"value": 1, "receipt": 1})));
+        assert!(queue.acks[&0].node == Some(NodeId(2)) && queue.is_pinned(&queue.acks[&0]));
+        queue.update(0, &op(Kind::Info, Value::Null));
+        assert!(queue.acks.is_empty());
     }
 }

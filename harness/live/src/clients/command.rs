@@ -213,8 +213,7 @@ impl CommandClient {
         let msg_id = json_lines::number(request);
         match within(time_left, json_lines::receive(&mut process.stdout, &mut process.input, msg_id)).await {
             Some(Ok(attempt)) => {
-                let is_refusal =
-                    matches!(&attempt, Attempt::Error(error) if matches!(error.code.meaning(), Meaning::NotStarted));
+                let is_refusal = matches!(&attempt, Attempt::Error(error) if matches!(error.code.meaning(), Meaning::NotStarted));
                 if is_refusal && !is_owned {
                     self.processes().idle.push(process);
                 } else {

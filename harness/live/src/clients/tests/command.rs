@@ -41,11 +41,13 @@ fn pid(outcome: &Outcome) -> u64 {
 }
 
 #[test]
-fn a_process_serves_one_request_after_the_other() {
+fn a_copy_serves_one_client_until_that_client_ends() {
     let (mut clients, _folder) = clients("while read -r line; do REPLY; done");
     let first = clients.call(1);
-    let second = clients.call(2);
-    assert_eq!(pid(&first), pid(&second));
+    assert_ne!(pid(&clients.call(2)), pid(&first));
+    assert_eq!(pid(&clients.call(1)), pid(&first));
+    clients.clients.end_session(1);
+    assert_eq!(pid(&clients.call(3)), pid(&first));
     drop(clients);
     assert!(!Path::new(&format!("/proc/{}", pid(&first))).exists(), "it ends with the clients");
 }
@@ -53,7 +55,29 @@ fn a_process_serves_one_request_after_the_other() {
 #[test]
 fn a_second_reply_is_skipped() {
     let (mut clients, _folder) = clients("while read -r line; do REPLY; REPLY; done");
-    assert_eq!(pid(&clients.call(1)), pid(&clients.call(2)));
+    assert_eq!(pid(&clients.call(1)), pid(&clients.call(1)));
+}
+
+#[test]
+fn a_copy_that_has_only_refused_requests_belongs_to_no_client() {
+    let folder = tempfile::tempdir().unwrap();
+    let refuse = REPLY.replace(r#"write_ok\""#, r#"error\",\"code\":11"#);
+    let follower = format!("echo >>starts; while read -r line; do {refuse}; done");
+    let scripts = [&follower, "while read -r line; do REPLY; done"];
+    let mut clients = TestClients::patient(scripts.map(|script| client(script, folder.path())).into());
+    assert_ne!(pid(&clients.call(1)), pid(&clients.call(2)));
+    assert_eq!(std::fs::read_to_string(folder.path().join("starts")).unwrap(), "\n");
+}
+
+#[test]
+fn a_read_that_loses_its_copy_is_not_repeated_and_ends_its_process() {
+    let (mut clients, _folder) = clients("read -r line; REPLY; read -r line; exit 3");
+    pid(&clients.call(1));
+    let (nodes, body) = (clients.nodes.clone(), json!({"type": "read"}).as_object().unwrap().clone());
+    clients.clients.call(Call { read_only: true, ..Call::new(1, nodes, body) });
+    let notice = clients.runtime.block_on(clients.notices.recv());
+    let Some(Notice::Completion(1, outcome, _)) = notice else { panic!("{notice:?}") };
+    info(&outcome, "exited with status 3");
 }
 
 #[test]
@@ -83,7 +107,9 @@ fn a_process_that_replies_too_late_is_used_again() {
     info(&clients.call(1), "timed out");
     std::fs::write(&fifo, "go\n").unwrap();
     let late: u64 = std::fs::read_to_string(folder.path().join("first/pid")).unwrap().trim().parse().unwrap();
-    while !matches!(clients.call(1), Outcome::Ok(_, reply) if reply["pid"] == late) {}
+    while !matches!(clients.call(2), Outcome::Ok(_, reply) if reply["pid"] == late) {
+        clients.clients.end_session(2);
+    }
 }
 
 #[test]

@@ -440,6 +440,21 @@ fn open_infos_of_a_key_are_capped() {
 }
 
 #[test]
+fn a_read_that_loses_its_client_program_fails_and_ends_its_process() {
+    let mut world = FakeWorld::new(|now, call| {
+        let is_lost = call.read_only && now < Time::ZERO + MS * 500;
+        Some((MS, if is_lost { Outcome::Info("the client exited".into()) } else { reply(call) }))
+    });
+    let (_, Memory { ops, .. }) = interpret(&plan(CALM), &mut world, vec![]);
+    let lost: Vec<&Op> = ops.iter().filter(|op| op.error.as_deref() == Some("the client exited")).collect();
+    assert!(lost.len() > 5);
+    for read in lost {
+        assert_eq!(read.kind, Kind::Fail);
+        assert!(ops.iter().all(|op| op.process != read.process || op.index <= read.index));
+    }
+}
+
+#[test]
 fn at_the_end_open_ops_have_one_deadline_and_the_rest_becomes_info() {
     let mut world = FakeWorld::new(|_, call| (call.process % 2 == 0).then(|| (MS * 900, reply(call))));
     let (_, memory) = interpret(&plan(CALM), &mut world, vec![]);
