@@ -73,7 +73,8 @@ impl AdaptiveNemesis {
         crashes.begin_trial(now, &trial, &steps);
         self.executor.begin(now, steps, round, self.agenda.deadlines());
         *self.executor.reached.learned.trials.entry(trial.to_string()).or_default() += 1;
-        let is_special = !matches!(trial, Trial::Alone(..) | Trial::Together(..) | Trial::Link(..));
+        let is_special =
+            !matches!(trial, Trial::Alone(..) | Trial::Together(..) | Trial::Link(..) | Trial::Within(_));
         self.new_trial =
             Some(NewTrial { name: trial.to_string(), is_quiet: trial == Trial::Quiet, is_special });
     }

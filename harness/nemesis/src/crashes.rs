@@ -367,7 +367,8 @@ mod tests {
         });
         let nodes = &NodeId::first(1);
         let roles = &Roles::assign(&[RoleInfo::PEER], nodes).unwrap();
-        let cluster = Cluster { nodes, roles, running: nodes, leader: None, source: None };
+        let cluster =
+            Cluster { nodes, roles, running: nodes, leader: None, group_leaders: &[], source: None };
         let mut miss = |moment| {
             let attempt = search.choose(moment, &cluster, &mut Seed(1).rng()).unwrap();
             search.miss(&attempt, Duration::ZERO);

@@ -58,7 +58,7 @@ struct Running {
     source: Option<NodeId>,
     /// When a fault first stopped the service of a node.
     down_since: Option<Time>,
-    /// The leader, if a fault has hit it.
+    /// The leader of the cluster or of a group, if a fault has hit it.
     hit_leader: Option<NodeId>,
     needs_longer_wait: bool,
 }
@@ -197,7 +197,8 @@ impl Executor {
             self.since = now;
             self.failover.set_hit(now + POLL, self.unavailable());
         }
-        let is_replaced = self.trial.hit_leader.take_if(|old| cluster.leader.is_some_and(|new| new != *old));
+        let is_replaced =
+            self.trial.hit_leader.take_if(|old| cluster.leader_of(*old).is_some_and(|new| new != *old));
         if is_replaced.is_some() && !self.failover.has_owners() {
             self.reached.failovers += 1;
             self.failover.observe_new_leader();
@@ -353,8 +354,9 @@ impl Executor {
         self.starting_since = None;
         // Each shard has a leader of its own.
         let owners = self.failover.owners();
-        let leader = if owners.len() > 1 { owners.choose(rng).copied() } else { cluster.leader };
-        let only_leader = if owners.len() > 1 { None } else { cluster.leader };
+        let leader = if owners.len() > 1 { owners.choose(rng).copied() } else { cluster.any_leader(rng) };
+        let mut leaders = cluster.group_leaders.to_vec();
+        leaders.extend(cluster.leader.filter(|_| owners.len() <= 1));
         let cluster = Cluster {
             source: self.trial.source,
             leader: leader.or(owners.first().copied()),
@@ -384,7 +386,8 @@ impl Executor {
             Some((disruption, _)) if !is_background => hit(disruption, &cluster),
             _ => Vec::new(),
         };
-        self.trial.hit_leader = only_leader.filter(|leader| hit.contains(leader)).or(self.trial.hit_leader);
+        self.trial.hit_leader =
+            leaders.into_iter().find(|leader| hit.contains(leader)).or(self.trial.hit_leader);
         self.trial.source =
             self.trial.hit_leader.filter(|leader| hit.contains(leader)).or(hit.first().copied());
         if let Some((disruption, _)) = &resolved
@@ -430,8 +433,11 @@ impl Executor {
         let waited = Duration::from_millis(now.since(self.since).as_millis() as u64 + 1);
         let has_other_leader =
             self.trial.hit_leader.is_none() && cluster.leader.is_some() && !self.failover.has_owners();
+        let awaits_election = self.trial.hit_leader.is_some_and(|node| cluster.group_leaders.contains(&node));
         let reaction = match self.failover.keys(self.timeouts.request) {
             Keys::Resumed => Reaction::After(waited),
+            // Behind a router, a leader that is cut off from its group may still acknowledge writes.
+            Keys::Unaffected if awaits_election && now < end => return end,
             Keys::Unaffected => Reaction::NotNeeded,
             Keys::Blocked if now < end => return end,
             // A longer wait cannot bring a failover that has already happened.

@@ -315,4 +315,6 @@ impl FaultScheduler {
 }
 
 #[cfg(test)]
+mod group_tests;
+#[cfg(test)]
 mod tests;

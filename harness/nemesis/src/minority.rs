@@ -56,7 +56,8 @@ mod tests {
         let roles =
             [RoleInfo { at_least: 3, at_most: 3, ..RoleInfo::new("store", "") }, RoleInfo::new("app", "")];
         let roles = &Roles::assign(&roles, nodes).unwrap();
-        let cluster = &Cluster { nodes, roles, running: nodes, leader: None, source: None };
+        let cluster =
+            &Cluster { nodes, roles, running: nodes, leader: None, group_leaders: &[], source: None };
         let kill = |node| Disruption::Kill { nodes: vec![NodeId(node)] };
         for (node, is_allowed) in [(1, true), (2, false), (4, true)] {
             assert_eq!(leaves_majority(&kill(node), [&kill(1)], nodes, cluster), is_allowed);

@@ -22,7 +22,7 @@ impl Names {
     /// Swaps `name` with the name of the leader, if both have the same role.
     pub(super) fn name_leader(&mut self, name: NodeId, cluster: &Cluster<'_>) {
         let role = |node| cluster.roles.of(node).map(|role| &role.name);
-        let old = cluster.nodes.iter().copied().find(|old| Some(self.node(*old)) == cluster.leader);
+        let old = cluster.nodes.iter().copied().find(|old| Some(self.node(*old)) == cluster.leader_of(name));
         if let Some(old) = old.filter(|old| role(*old) == role(name)) {
             self.0.extend([(name, self.node(old)), (old, self.node(name))]);
         }

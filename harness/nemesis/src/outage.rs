@@ -4,7 +4,8 @@ use std::collections::BTreeSet;
 
 use rashomon_core::{Cluster, Disruption, NodeId, Serves};
 
-/// The nodes that a disruption stops or isolates. For a partition, the nodes that cannot reach a majority.
+/// The nodes that a disruption stops or isolates. For a partition, the nodes that cannot reach a majority
+/// of the cluster, or of their group.
 pub fn hit(disruption: &Disruption, cluster: &Cluster<'_>) -> Vec<NodeId> {
     let links = match disruption {
         _ if !disruption.kind().is_outage() => return Vec::new(),
@@ -13,14 +14,20 @@ pub fn hit(disruption: &Disruption, cluster: &Cluster<'_>) -> Vec<NodeId> {
     };
     let is_cut =
         |one, other| links.iter().any(|link| [(one, other), (other, one)].contains(&(link.from, link.to)));
-    let side = |node| cluster.nodes.iter().copied().filter(move |other| !is_cut(node, *other));
     let mut hit = cluster.roles.fault_targets();
     if hit.iter().any(|node| is_cut(*node, NodeId::CLIENTS)) {
         hit.retain(|node| is_cut(*node, NodeId::CLIENTS));
         return hit;
     }
-    hit.retain(|node| side(*node).count() * 2 <= cluster.nodes.len());
-    if hit.len() == cluster.nodes.len() { side(cluster.leader.unwrap_or(hit[0])).collect() } else { hit }
+    let without_majority = |leader: Option<NodeId>, nodes: &[NodeId]| {
+        let side = |node| nodes.iter().copied().filter(move |other| !is_cut(node, *other));
+        let mut own = hit.clone();
+        own.retain(|node| nodes.contains(node) && side(*node).count() * 2 <= nodes.len());
+        if own.len() == nodes.len() { side(leader.unwrap_or(own[0])).collect() } else { own }
+    };
+    let mut all: BTreeSet<NodeId> = without_majority(cluster.leader, cluster.nodes).into_iter().collect();
+    all.extend(cluster.groups().flat_map(|(leader, group)| without_majority(Some(leader), group)));
+    all.into_iter().collect()
 }
 
 /// The nodes that the first step of a change of membership removes.
@@ -48,7 +55,10 @@ pub(super) fn can_fail_over(hit: &BTreeSet<NodeId>, has_hit_leader: bool, cluste
     let has_successor = cluster.roles.iter().any(|(role, nodes)| {
         nodes.iter().any(|node| hit.contains(node)) && (role.serves != Serves::Nothing || !is_gone(nodes))
     });
+    let is_half_left =
+        |nodes: &[NodeId]| nodes.iter().filter(|node| hit.contains(node)).count() * 2 <= nodes.len();
     has_server
+        && cluster.groups().all(|(_, group)| is_half_left(group))
         && (has_successor || hit.is_empty())
         && hit.len() * 2 <= cluster.nodes.len()
         && !(is_role_gone && has_hit_leader)

@@ -362,7 +362,8 @@ impl Strategy for RandomFaults {
             } else {
                 let fault = if source.is_some() && rng.random_bool(0.75) { at_source(fault) } else { fault };
                 let fault = fault.or_any_node(cluster);
-                commands.push(match fault.resolve(&Cluster { source, ..cluster.clone() }, rng) {
+                let leader = cluster.any_leader(rng);
+                commands.push(match fault.resolve(&Cluster { leader, source, ..cluster.clone() }, rng) {
                     Some(disruption) => self.inject(id, fault, disruption, now, rng),
                     None => FaultCommand::Skip { id, fault },
                 });

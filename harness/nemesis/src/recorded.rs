@@ -121,7 +121,7 @@ impl RecordedFaults {
     /// Gives the current leader the name that the leader of a fault had, if possible.
     fn follow_leader(&mut self, id: FaultId, cluster: &Cluster<'_>) -> Aim {
         let Some(name) = self.faults[&id].leader else { return Aim::Same };
-        let leader = cluster.leader.filter(|leader| cluster.running.contains(leader));
+        let leader = cluster.leader_of(name).filter(|leader| cluster.running.contains(leader));
         if leader.is_some_and(|leader| self.are_interchangeable(self.names.node(name), leader)) {
             self.names.name_leader(name, cluster);
         }

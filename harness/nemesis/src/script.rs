@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use rashomon_core::{
-    AnyProbe, Breakpoint, Cluster, Disruption, Fault, FaultId, NodeId, Point, ProbeRecord, Rng, Roles, Time,
+    AnyProbe, Breakpoint, Cluster, Disruption, Fault, FaultId, NodeId, Point, ProbeRecord, Rng, Target, Time,
 };
 use rashomon_plan::{PlannedTime, ProbeMatch, Script, ScriptStep, is_first_start};
 
@@ -171,9 +171,12 @@ impl ScriptedFaults {
     }
 
     /// Reports a step that hits fewer nodes than it asks for.
-    fn check_size(&mut self, position: usize, fault: &Fault, disruption: &Disruption, roles: &Roles) {
+    fn check_size(&mut self, position: usize, fault: &Fault, disruption: &Disruption, cluster: &Cluster<'_>) {
         let Some(target) = fault.target() else { return };
-        let (asked, hit) = (target.size(roles), disruption.nodes().len());
+        let (mut asked, hit) = (target.size(cluster.roles), disruption.nodes().len());
+        if target == Target::Minority {
+            asked = cluster.sparing_groups(&cluster.roles.fault_targets(), asked).len();
+        }
         if (1..asked).contains(&hit) && !self.fired.contains(&position) {
             let (step, kind) = (position + 1, fault.kind());
             self.deviations.push(format!(
@@ -224,7 +227,7 @@ impl ScriptedFaults {
             let times =
                 [start.map(PlannedTime::Start), lasts.map(PlannedTime::Length), end.map(PlannedTime::End)];
             self.planned.extend(times.into_iter().flatten().map(|time| (id, time)));
-            self.check_size(position, &fault, &disruption, cluster.roles);
+            self.check_size(position, &fault, &disruption, cluster);
             self.disruptions.insert(position, disruption.clone());
             commands.push(FaultCommand::Inject { id, fault, disruption });
             State::Active { id, until: lasts.map(|lasts| now + lasts) }

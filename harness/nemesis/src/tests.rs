@@ -24,7 +24,14 @@ enum Report {
 fn cluster() -> Cluster<'static> {
     static ROLES: LazyLock<Roles> =
         LazyLock::new(|| Roles::assign(&[RoleInfo::PEER], &NODES).expect("one role for all"));
-    Cluster { nodes: &NODES, roles: &ROLES, running: &NODES, leader: Some(NodeId(2)), source: None }
+    Cluster {
+        nodes: &NODES,
+        roles: &ROLES,
+        running: &NODES,
+        leader: Some(NodeId(2)),
+        group_leaders: &[],
+        source: None,
+    }
 }
 
 /// Runs a nemesis to `until` and gives its commands with their times.

@@ -36,6 +36,8 @@ pub(super) enum Trial {
     Together(FaultKind, Option<String>),
     /// A partition between a service and one that it calls.
     Link(String, String),
+    /// A partition between the leader of a group and its followers. Other nodes, such as routers, reach both.
+    Within(String),
     /// An outage of a service that outlasts the retries of most callers.
     Long(FaultKind, String),
     /// One kind of fault at many message points.
@@ -68,7 +70,7 @@ impl Trial {
             Trial::Alone(kind, _) | Trial::Together(kind, _) | Trial::Long(kind, _) | Trial::Round(kind) => {
                 Some(*kind)
             }
-            Trial::Link(..) => Some(FaultKind::Partition),
+            Trial::Link(..) | Trial::Within(_) => Some(FaultKind::Partition),
             Trial::Mixed
             | Trial::ResetInRecovery
             | Trial::CrashDuring(_)
@@ -124,6 +126,7 @@ impl fmt::Display for Trial {
             Trial::Together(kind, None) => write!(f, "{kind} all"),
             Trial::Together(kind, Some(role)) => write!(f, "{kind} all of {role}"),
             Trial::Link(from, to) => write!(f, "partition {from} | {to}"),
+            Trial::Within(role) => write!(f, "partition within {role}"),
             Trial::Long(kind, role) => write!(f, "long {kind} {role}"),
             Trial::Round(kind) => f.write_str(&round_name(*kind)),
             Trial::ResetInRecovery => f.write_str("reset during recovery"),

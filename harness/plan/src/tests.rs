@@ -350,7 +350,14 @@ fn assignments(fields: &Map<String, Value>) -> Vec<String> {
 fn plans_with_every_key() -> Vec<Value> {
     let nodes = &NodeId::first(5);
     let roles = &Roles::assign(&[rashomon_core::RoleInfo::PEER], nodes).unwrap();
-    let cluster = rashomon_core::Cluster { nodes, roles, running: nodes, leader: None, source: None };
+    let cluster = rashomon_core::Cluster {
+        nodes,
+        roles,
+        running: nodes,
+        leader: None,
+        group_leaders: &[],
+        source: None,
+    };
     let mut faults: Vec<Value> = FaultKind::builtin_names().map(|name| json!({"fault": name})).collect();
     faults.extend([
         json!({"fault": "custom", "name": "mine", "target": "n1"}),

@@ -328,7 +328,14 @@ impl Target {
         };
         match self {
             Target::One => some(Share::Count(1), targets, rng),
-            Target::Minority => some(Share::Minority, targets, rng),
+            Target::Minority if cluster.group_leaders.is_empty() => some(Share::Minority, targets, rng),
+            Target::Minority => {
+                let mut free = some(Share::Count(u16::MAX), targets, rng);
+                free.shuffle(rng);
+                let mut nodes = cluster.sparing_groups(&free, Share::Minority.of(targets.len()));
+                nodes.sort_unstable();
+                nodes
+            }
             Target::Majority => some(Share::Majority, targets, rng),
             Target::All => candidates,
             Target::Leader => unless_spared(cluster.leader),
@@ -383,8 +390,9 @@ impl Shape {
                 if let Some(position) = shuffled.iter().position(|node| Some(*node) == cluster.leader) {
                     shuffled.swap(0, position);
                 }
-                let few = ((nodes.len() - 1) / 2).max(fewest);
-                split(&shuffled[..few], &shuffled[few..])
+                let few = cluster.sparing_groups(&shuffled, ((nodes.len() - 1) / 2).max(fewest));
+                shuffled.retain(|node| !few.contains(node));
+                split(&few, &shuffled)
             }
             Shape::Bridge => split(&shuffled[..=nodes.len() / 2], &shuffled[half..]),
             Shape::MajorityRing => {
@@ -472,6 +480,7 @@ mod tests {
             roles: &roles,
             running: &nodes,
             leader: leader.map(NodeId),
+            group_leaders: &[],
             source: None,
         };
         shape.cut(&cluster, &mut Seed(1).rng())
@@ -526,6 +535,7 @@ mod tests {
             roles: &roles,
             running: &nodes,
             leader: Some(NodeId(leader)),
+            group_leaders: &[],
             source: None,
         };
         let fault: Fault = serde_json::from_str(fault).unwrap();
@@ -560,7 +570,14 @@ mod tests {
         assert_eq!(groups("n3 clients").len(), 8, "clients reach only n3");
         let nodes = NodeId::first(3);
         let roles = Roles::assign(&[RoleInfo::PEER], &nodes).unwrap();
-        let cluster = Cluster { nodes: &nodes, roles: &roles, running: &nodes, leader: None, source: None };
+        let cluster = Cluster {
+            nodes: &nodes,
+            roles: &roles,
+            running: &nodes,
+            leader: None,
+            group_leaders: &[],
+            source: None,
+        };
         let kill = Fault::Kill { target: Target::Clients };
         assert_eq!(kill.resolve(&cluster, &mut Seed(1).rng()), None, "clients are no process of the cluster");
     }
@@ -571,7 +588,14 @@ mod tests {
         let roles = [RoleInfo { at_most: 2, ..RoleInfo::new("server", "") }, RoleInfo::new("worker", "")];
         let roles = Roles::assign(&roles, &nodes).unwrap();
         let leader = Some(NodeId(3));
-        let cluster = Cluster { nodes: &nodes, roles: &roles, running: &nodes, leader, source: None };
+        let cluster = Cluster {
+            nodes: &nodes,
+            roles: &roles,
+            running: &nodes,
+            leader,
+            group_leaders: &[],
+            source: None,
+        };
         fault.resolve(&cluster, &mut Seed(seed).rng())
     }
 
@@ -647,7 +671,14 @@ mod tests {
         let store = RoleInfo { at_most: 2, faults: false, ..RoleInfo::new("store", "") };
         let roles = Roles::assign(&[store, RoleInfo::PEER], &nodes).unwrap();
         let leader = Some(NodeId(1));
-        let cluster = Cluster { nodes: &nodes, roles: &roles, running: &nodes, leader, source: leader };
+        let cluster = Cluster {
+            nodes: &nodes,
+            roles: &roles,
+            running: &nodes,
+            leader,
+            group_leaders: &[],
+            source: leader,
+        };
         for target in [Target::Leader, Target::Follower, Target::Source] {
             assert_eq!(Fault::Kill { target }.resolve(&cluster, &mut Seed(1).rng()), None);
         }
@@ -658,8 +689,14 @@ mod tests {
         let store = RoleInfo { at_most: 2, faults: false, ..RoleInfo::new("store", "") };
         for nodes in (3..=6).map(NodeId::first) {
             let roles = Roles::assign(&[store, RoleInfo::PEER], &nodes).unwrap();
-            let cluster =
-                Cluster { nodes: &nodes, roles: &roles, running: &nodes, leader: None, source: None };
+            let cluster = Cluster {
+                nodes: &nodes,
+                roles: &roles,
+                running: &nodes,
+                leader: None,
+                group_leaders: &[],
+                source: None,
+            };
             for shape in [
                 Shape::One,
                 Shape::Halves,
@@ -689,6 +726,7 @@ mod tests {
             roles: &roles,
             running: &running,
             leader: Some(NodeId(5)),
+            group_leaders: &[],
             source: Some(NodeId(1)),
         };
         let mut rng = Seed(3).rng();

@@ -21,7 +21,7 @@ pub enum Target {
     /// One node, at random.
     #[default]
     One,
-    /// The largest number of nodes that still leaves a majority.
+    /// The largest number of nodes that still leaves a majority, also of each group of replicas.
     Minority,
     /// The smallest number of nodes that is a majority.
     Majority,

@@ -315,22 +315,30 @@ impl LiveWorld {
         }))
     }
 
-    /// Records a leadership claim. If several nodes claim to lead, the latest claim wins.
+    /// Records a leadership claim. If several nodes of a group claim to lead, the latest claim wins.
     pub(super) fn set_leads(&mut self, node: NodeId, leads: bool) {
+        // Each role with several nodes may be a group with its own leader.
+        let group = |node| {
+            self.context(node).filter(|context| context.role().count > 1).map(|context| context.position().0)
+        };
+        let mut rivals = self.nodes.clone();
+        rivals.retain(|other| group(node).zip(group(*other)).is_none_or(|(own, other)| own == other));
+        let latest = |claims: &[NodeId]| claims.iter().copied().rfind(|other| rivals.contains(other));
+        let before = if leads { self.leader } else { latest(&self.claims) };
         // A log line shows only that a node became leader, and never that it stepped down. So a new claim
-        // replaces all earlier claims.
+        // replaces the earlier claims.
         if leads
             && self
                 .context(node)
                 .is_some_and(|context| matches!(context.role().leader, Some(NodeCondition::Log(_))))
         {
-            self.claims.clear();
+            self.claims.retain(|other| !rivals.contains(other));
         }
         self.claims.retain(|other| *other != node);
         if leads {
             self.claims.push(node);
         }
-        if let Some(node) = self.claims.last().copied().filter(|node| self.leader != Some(*node)) {
+        if let Some(node) = latest(&self.claims).filter(|node| before != Some(*node)) {
             self.leader = Some(node);
             self.term += 1;
             let probe = AnyProbe::leader(self.term);

@@ -86,6 +86,8 @@ impl LiveWorld {
             self.kill_process(node, false)?;
             self.forget_crash(node);
         }
+        // Each leader of the new cluster is reported, even if it has led the old one.
+        self.leader = None;
         // Discard the exits that these kills have caused: a program may exit when it loses its peers.
         self.events.retain(|event| !matches!(event, Event::Exit { .. }));
         for node in self.nodes.clone() {

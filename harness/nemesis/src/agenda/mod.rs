@@ -150,9 +150,10 @@ impl Agenda {
         let first = self.queue.iter().position(|trial| *trial == Trial::Quiet).unwrap_or(0);
         for position in (first..self.queue.len()).rev() {
             let trial = &self.queue[position];
-            let (Trial::Alone(kind, Some(_)) | Trial::Together(kind, Some(_)) | Trial::Long(kind, _)) = trial
-            else {
-                continue;
+            let kind = match trial {
+                Trial::Alone(kind, Some(_)) | Trial::Together(kind, Some(_)) | Trial::Long(kind, _) => kind,
+                Trial::Within(_) => &FaultKind::Partition,
+                _ => continue,
             };
             let turns = self.queue.iter().filter(|other| other.kind() == Some(*kind)).count();
             let is_taken = tries.get(&trial.to_string()).is_some_and(|count| *count > self.count(trial));
@@ -210,8 +211,11 @@ impl Agenda {
         crashes: &CrashSearch,
         rng: &mut Rng,
     ) -> Option<Prepared> {
-        if self.last.is_none() && self.options.search && self.options.only.is_empty() {
-            self.queue_search(cluster);
+        if self.last.is_none() && self.options.only.is_empty() {
+            if self.options.search {
+                self.queue_search(cluster);
+            }
+            self.queue_groups(cluster, rng);
         }
         self.postpone_silent(cluster.roles);
         let (trial, round) = loop {
@@ -291,9 +295,9 @@ impl Agenda {
         {
             return Some(Trial::CrashPoints);
         }
-        // If this may be the only trial, it must hit a service that clients use.
+        // If this may be the only trial, it must hit a service that clients use, or a group behind one.
         let serves = |trial: &Trial| {
-            let Trial::Alone(_, Some(name)) = trial else { return false };
+            let Trial::Alone(_, Some(name)) = trial else { return matches!(trial, Trial::Within(_)) };
             cluster.roles.iter().any(|(role, _)| role.name == *name && role.serves != Serves::Nothing)
         };
         if self.last.is_none()
@@ -304,10 +308,11 @@ impl Agenda {
         }
         if !self.queue.is_empty() {
             // If time is short, prefer kinds of fault that have had no trial. At the end of a search, also
-            // prefer trials with operator actions.
+            // prefer trials with operator actions, and partitions inside groups.
             let is_urgent = |trial: &Trial| {
                 owed.iter().any(|kind| gives_turn(trial, *kind, &self.patterns))
-                    || self.is_end_of_search() && trial.action().is_some()
+                    || self.is_end_of_search()
+                        && (trial.action().is_some() || matches!(trial, Trial::Within(_)))
             };
             let urgent = (0..self.queue.len()).filter(|position| is_urgent(&self.queue[*position]));
             // A storm takes longer than a single fault.

@@ -2,12 +2,14 @@
 //!
 //! The most common faults come first: each service in turn is killed, cut off, paused and stopped. Faults at
 //! message points and power failures follow. A search adds trials with rare states and long waits, and leaves
-//! out the trials that its earlier runs have already done.
+//! out the trials that its earlier runs have already done. If the system has several groups of replicas, a
+//! partition inside each group comes before all of these.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use rashomon_core::{Cluster, FaultKind, Time};
+use rand::seq::SliceRandom;
+use rashomon_core::{Cluster, FaultKind, Rng, Time};
 use rashomon_plan::MaxDown;
 
 use super::{Agenda, LAST};
@@ -71,6 +73,20 @@ impl Agenda {
             self.queue_long_waits();
         }
         self.queue_actions(nodes);
+    }
+
+    /// Puts a partition inside each group at the front of the queue. The groups are not known before their
+    /// leaders are.
+    pub(super) fn queue_groups(&mut self, cluster: &Cluster<'_>, rng: &mut Rng) {
+        if !self.kinds.contains(&FaultKind::Partition) {
+            return;
+        }
+        let roles = cluster.group_leaders.iter().filter_map(|leader| cluster.roles.of(*leader));
+        let mut trials: Vec<Trial> =
+            roles.filter(|role| role.faults).map(|role| Trial::Within(role.name.clone())).collect();
+        trials.shuffle(rng);
+        self.queue.splice(..0, self.untried(&trials));
+        self.rare.extend(trials);
     }
 
     /// Returns the `wanted` trials that are still to do. A trial that is listed three times and has run twice

@@ -39,7 +39,7 @@ impl Silence {
         let is_silent = |role| roles.nodes(role).iter().all(|node| self.nodes.contains(node));
         match trial {
             _ if self.is_unobserved(trial) => true,
-            Trial::Alone(FaultKind::Partition, Some(role)) => is_silent(role),
+            Trial::Alone(FaultKind::Partition, Some(role)) | Trial::Within(role) => is_silent(role),
             Trial::Link(one, other) => is_silent(one) || is_silent(other),
             Trial::FailoverDuring { fault: FaultKind::Partition, .. } => self.is_total,
             _ => self.is_total && trial.kind() == Some(FaultKind::Partition),

@@ -45,7 +45,8 @@ impl Runs {
         agenda.observe_calls(calls);
         agenda.silence.unobserved.clone_from(unobserved);
         agenda.set_deadline(*budget_end, false);
-        let cluster = Cluster { nodes, roles, running: nodes, leader: None, source: None };
+        let cluster =
+            Cluster { nodes, roles, running: nodes, leader: None, group_leaders: &[], source: None };
         let mut now = Time::ZERO;
         let mut names = Vec::new();
         while now < Time::ZERO + limit
@@ -176,7 +177,7 @@ fn partitions_wait_until_the_nodes_talk() {
     let Runs { plan, nodes, roles, .. } = &Runs::new(true, &[Kill, Partition], &[RoleInfo::PEER], 3);
     let rng = &mut Seed(1).rng();
     let mut agenda = Agenda::new(plan, plan.adaptive().unwrap(), roles, Duration::from_mins(5), rng);
-    let cluster = Cluster { nodes, roles, running: nodes, leader: None, source: None };
+    let cluster = Cluster { nodes, roles, running: nodes, leader: None, group_leaders: &[], source: None };
     let mut partitions = |silent: &[NodeId]| -> Vec<String> {
         agenda.silence.nodes = silent.iter().copied().collect();
         let trials =
@@ -193,7 +194,7 @@ fn partitions_wait_until_the_nodes_talk() {
 #[test]
 fn a_follower_misses_more_writes_until_it_gets_a_snapshot() {
     let Runs { plan, nodes, roles, .. } = &Runs::new(true, &[Kill], &[RoleInfo::PEER], 3);
-    let cluster = Cluster { nodes, roles, running: nodes, leader: None, source: None };
+    let cluster = Cluster { nodes, roles, running: nodes, leader: None, group_leaders: &[], source: None };
     let point = |name| serde_json::from_value(serde_json::json!({"operation": name})).unwrap();
     for (kept, budget, expected) in [
         (100, 600, &[2000, 2000][..]),

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use rand::RngExt;
 use rand::seq::IndexedRandom;
-use rashomon_core::{Cluster, Fault, FaultKind, Rng, Shape, Target};
+use rashomon_core::{Cluster, Fault, FaultKind, NodeId, Rng, Shape, Target};
 use rashomon_plan::{MaxDown, Random, SLOW_BEFORE_POWER_OFF};
 
 pub(super) use self::rare::SHORT_ABSENCE;
@@ -88,6 +88,14 @@ impl Patterns {
                 let shape = Shape::Sides([one, other].map(|role| Target::Role(role.clone())).into());
                 vec![Step::Inject(Fault::Partition { shape }), Step::Linger(200)]
             }
+            Trial::Within(role) => {
+                let members = cluster.roles.nodes(role);
+                let leader = cluster.leader_of(members[0]);
+                let (alone, rest): (Vec<NodeId>, _) =
+                    members.iter().copied().partition(|node| Some(*node) == leader);
+                let shape = Shape::of_groups([alone, rest]);
+                vec![Step::Inject(Fault::Partition { shape }), Step::React { may_repeat: true }, wait(rng)]
+            }
             Trial::Long(kind, role) => {
                 let outage = match self.max_down {
                     MaxDown::All => self.at(*kind, Target::Role(role.clone()), rng),
@@ -158,9 +166,12 @@ impl Patterns {
         })
     }
 
-    /// A fault at the leader if it has this role, or else at any node of the role.
+    /// A fault at the leader of this role if it has one, or else at any node of the role.
     fn at_member(&mut self, kind: FaultKind, role: &str, cluster: &Cluster<'_>, rng: &mut Rng) -> Step {
         let members = cluster.roles.nodes(role);
+        if let Some(leader) = cluster.group_leaders.iter().find(|leader| members.contains(leader)) {
+            return self.at(kind, Target::Nodes(vec![*leader]), rng);
+        }
         match members.choose(rng).copied() {
             _ if cluster.leader.is_some_and(|leader| members.contains(&leader)) => {
                 self.at(kind, Target::Leader, rng)

@@ -53,7 +53,8 @@ impl Patterns {
                 ]
             }
             RareState::CatchUp => {
-                let target = Target::Nodes(followers(cluster).choose(rng).copied().into_iter().collect());
+                let followers = followers(cluster, rng);
+                let target = Target::Nodes(followers.choose(rng).copied().into_iter().collect());
                 let (count, limit) = self.absence;
                 let mut steps = vec![Step::Inject(Fault::Kill { target }), Step::Writes { count, limit }];
                 if has_points {
@@ -89,7 +90,7 @@ impl Patterns {
         rng: &mut Rng,
     ) -> Vec<Step> {
         // Resolve the leader now, because an action that moves data makes other nodes look like the leader.
-        let first_leader = cluster.leader.map_or(Target::One, |node| Target::Nodes(vec![node]));
+        let first_leader = cluster.any_leader(rng).map_or(Target::One, |node| Target::Nodes(vec![node]));
         let mut steps = Vec::new();
         let failures = [(Step::Linger(200), first_leader), (pause(200, rng), Target::Leader)];
         for (delay, target) in failures.into_iter().take(repetitions(action, 2)) {
@@ -132,11 +133,12 @@ fn repetitions(action: FaultKind, wanted: usize) -> usize {
 }
 
 /// The nodes that faults may hit, except for the leader. Those of the leader's role are preferred.
-fn followers(cluster: &Cluster<'_>) -> Vec<NodeId> {
+fn followers(cluster: &Cluster<'_>, rng: &mut Rng) -> Vec<NodeId> {
+    let leader = cluster.any_leader(rng);
     let role = |node| cluster.roles.of(node).map(|role| &role.name);
-    let is_peer = |node: &NodeId| role(*node) == cluster.leader.and_then(role);
+    let is_peer = |node: &NodeId| role(*node) == leader.and_then(role);
     let mut nodes = cluster.roles.fault_targets();
-    nodes.retain(|node| Some(*node) != cluster.leader);
+    nodes.retain(|node| Some(*node) != leader);
     if nodes.iter().any(is_peer) {
         nodes.retain(is_peer);
     }

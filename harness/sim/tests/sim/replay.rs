@@ -56,7 +56,14 @@ fn run_text(seed: Seed) -> String {
         }
         cluster.begin(1, json!({"type": "set-timer", "number": number, "after": 40}));
         let running = cluster.world.running();
-        let known = Cluster { nodes: &nodes, roles: &roles, running: &running, leader: None, source: None };
+        let known = Cluster {
+            nodes: &nodes,
+            roles: &roles,
+            running: &running,
+            leader: None,
+            group_leaders: &[],
+            source: None,
+        };
         if let Some(disruption) = fault.resolve(&known, &mut rng) {
             cluster.world.inject(FaultId(number), &disruption).unwrap();
             writeln!(text, "{} {disruption}", cluster.world.now().0).unwrap();

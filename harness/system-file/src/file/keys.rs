@@ -120,8 +120,8 @@ keys! {
             [30s, or longer for a first start that makes progress]",
             link "first start" => "images.md#the-first-start";
         "leader": Either(&[Text, Table(&CONDITION)]), "the condition that shows that a node is the leader, \
-            in the same forms as `ready`. If it holds for several nodes, the newest leader counts. Without \
-            this key, the leader is inferred",
+            in the same forms as `ready`. If it holds for several nodes of a group, the newest counts. \
+            Without this key, the leader is inferred",
             link "inferred" => "search.md#the-leader";
     }
 

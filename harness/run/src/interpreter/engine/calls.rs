@@ -183,8 +183,8 @@ impl Interpreter<'_> {
         let writer =
             self.observation.observe_op(completed, self.plan, &mut self.faults, self.clients.workload_mut());
         let Some(writer) = writer else { return Ok(()) };
-        let leader = self.observation.observe_write(open.first, writer, &self.faults);
-        self.set_leader(leader);
+        let leaders = self.observation.observe_write(open.first, writer, &self.faults);
+        self.set_leaders(leaders);
         if self.plan.both_sides { self.read_back(&open.invocation, writer) } else { Ok(()) }
     }
 

@@ -118,11 +118,7 @@ impl<'a> Interpreter<'a> {
 
     /// Prepares a fault that waits for a point.
     pub(crate) fn attempt(&mut self, fault: Fault, point: &rashomon_core::Point) -> Attempt {
-        let nodes = &self.faults.nodes;
-        let roles = &self.faults.roles;
-        let cluster =
-            Cluster { nodes, roles, running: nodes, leader: self.faults.leader(nodes), source: None };
-        planned(fault, point, &cluster, &mut self.clients.rng)
+        planned(fault, point, &self.faults.cluster(&self.faults.group_leaders()), &mut self.clients.rng)
     }
 
     /// Replaces all breakpoints with that of `attempt`. Returns true if a node has reached the breakpoint.
@@ -149,7 +145,8 @@ impl<'a> Interpreter<'a> {
         let running = &self.world.running();
         let leader = self.faults.leader(nodes).filter(|leader| running.contains(leader));
         let source = self.faults.breakpoints.reached.as_ref().map(|(node, _)| *node);
-        let cluster = Cluster { nodes, roles, running, leader, source };
+        let group_leaders = &self.faults.group_leaders();
+        let cluster = Cluster { nodes, roles, running, leader, group_leaders, source };
         let disruption = self.faults.with_paused(fault, fault.resolve(&cluster, &mut self.clients.rng))?;
         self.faults.narrow(self.faults.with_sharing(disruption))
     }

@@ -154,8 +154,8 @@ impl Interpreter<'_> {
         self.sample_nodes();
         let now = self.world.now();
         if self.history.flush_if_due(now)? {
-            let leader = self.observation.observe_traffic(now, &self.faults, self.world);
-            self.set_leader(leader);
+            let leaders = self.observation.observe_traffic(now, &self.faults, self.world);
+            self.set_leaders(leaders);
             self.faults.observe_return(now, self.world, &mut self.reporter.record);
             if self.services.needs_health_checks(&self.record().faults) && !self.measurement.is_running() {
                 start_health_checks(self.world);
@@ -289,8 +289,8 @@ impl Interpreter<'_> {
         self.observation.events.add(event);
     }
 
-    pub(super) fn set_leader(&mut self, leader: Option<NodeId>) {
-        if let Some(node) = leader {
+    pub(super) fn set_leaders(&mut self, leaders: Vec<NodeId>) {
+        for node in leaders {
             let term = self.faults.set_leader(node);
             self.observe_event(self.world.now(), node, &AnyProbe::leader(term));
         }

@@ -117,6 +117,7 @@ impl Interpreter<'_> {
         self.handle_events(Time::ZERO, &mut ())?;
         self.check_nodes()?;
         self.baseline.first_start = self.world.now();
+        self.faults.forget_groups();
         self.world.supervision()?.repeat_first_start().map_err(|error| match error {
             WorldError::Node { .. } => InterpreterError::NoService(format!(
                 "the program started once, but not again from an empty data folder. If it keeps state outside \

@@ -73,7 +73,7 @@ impl Faults {
                 let mut entry = ScheduleEntry::new(world.now(), id, ScheduleEvent::Intent);
                 entry.fault = Some(fault);
                 entry.disruption = Some(disruption.clone());
-                entry.leader = self.leader(&self.nodes).filter(|leader| world.running().contains(leader));
+                entry.leader = self.leader_for(&disruption).filter(|leader| world.running().contains(leader));
                 self.record_point(&mut entry, &disruption, record);
                 sink.schedule(&entry)?;
                 if entry.point.as_ref().and_then(Point::message).is_some() {

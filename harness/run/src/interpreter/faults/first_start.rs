@@ -46,7 +46,8 @@ impl<'a> FirstStarts<'a> {
         roles: &'a Roles,
         may_crash_all: bool,
     ) -> FirstStarts<'a> {
-        let cluster = Cluster { nodes, roles, running: nodes, leader: None, source: None };
+        let cluster =
+            Cluster { nodes, roles, running: nodes, leader: None, group_leaders: &[], source: None };
         FirstStarts {
             plan,
             cluster,

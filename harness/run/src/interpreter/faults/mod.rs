@@ -4,6 +4,7 @@ pub(super) mod breakpoints;
 mod change;
 mod effect;
 pub(super) mod first_start;
+mod leaders;
 mod membership;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -14,7 +15,7 @@ use rashomon_core::{
     AnyProbe, Cluster, Disruption, Downtime, Family, Fault, FaultId, FaultKind, Link, NodeId, Outcome, Point,
     Roles, Skew, Target, Time, World,
 };
-use rashomon_nemesis::{FaultCommand, FaultScheduler, Observation, TrialState, leaves_majority};
+use rashomon_nemesis::{FaultCommand, FaultScheduler, Observation, TrialState, hit, leaves_majority};
 use rashomon_plan::{ExternalProgram, MaxDown, Plan, is_first_start};
 use rashomon_results::services::ALL;
 use rashomon_results::{Coverage, Note, NoteKind, ScheduleEntry, Tries, UntestedFault, disruption};
@@ -22,6 +23,7 @@ use rashomon_verdict::{InjectedFault, MAX_KEPT, Record};
 
 use breakpoints::Breakpoints;
 use effect::FailedRequests;
+use leaders::Leaders;
 use membership::Membership;
 
 /// Polling interval while a fault is still ending.
@@ -51,10 +53,7 @@ pub(crate) struct Faults {
     pub(super) breakpoints: Breakpoints,
     /// The active faults that began at a point.
     at_points: BTreeMap<FaultId, Point>,
-    /// The highest term that each node reported to lead.
-    leaders: BTreeMap<NodeId, u64>,
-    /// Every term that had a leader.
-    terms: BTreeSet<u64>,
+    leaders: Leaders,
     pub(super) active: BTreeMap<FaultId, Disruption>,
     pub(super) failed_requests: FailedRequests,
     /// The highest fault id so far.
@@ -97,11 +96,10 @@ impl Faults {
             leads: system.leads,
             has_stand_in_leader: system.leads.is_none()
                 && plan.measure.is_some_and(|measure| measure.steady.is_some()),
+            leaders: if system.kind.is_black_box() { Leaders::of_roles(&roles) } else { Leaders::default() },
             roles,
             breakpoints: Breakpoints::default(),
             at_points: BTreeMap::new(),
-            leaders: BTreeMap::new(),
-            terms: BTreeSet::new(),
             active: BTreeMap::new(),
             failed_requests: FailedRequests::default(),
             last_id: None,
@@ -328,28 +326,50 @@ impl Faults {
 
     pub(super) fn observe(&mut self, now: Time, node: NodeId, probe: &AnyProbe) {
         if let Some(term) = self.leads.and_then(|leads| leads(probe)) {
-            self.leaders.insert(node, term);
-            self.terms.insert(term);
+            self.leaders.report(node, term, self.changed == Time::ZERO);
         }
         self.scheduler.observe(now, Observation::Probe(node, probe));
     }
 
     /// The number of leader changes; `None` for a system without leaders.
     pub(super) fn leader_changes(&self) -> Option<u64> {
-        (self.leads.is_some() || !self.terms.is_empty()).then(|| (self.terms.len() as u64).saturating_sub(1))
+        self.leaders.changes().or(self.leads.map(|_| 0))
     }
 
     /// Records a leader that was inferred, and returns its term.
     pub(super) fn set_leader(&mut self, node: NodeId) -> u64 {
-        let term = self.terms.len() as u64 + 1;
-        self.terms.insert(term);
-        self.leaders = [(node, term)].into();
-        term
+        self.leaders.infer(node, self.changed == Time::ZERO)
     }
 
     /// The leader of the latest term among `nodes`.
     pub(super) fn leader(&self, nodes: &[NodeId]) -> Option<NodeId> {
-        nodes.iter().filter_map(|node| Some((self.leaders.get(node)?, *node))).max().map(|(_, node)| node)
+        self.leaders.among(nodes)
+    }
+
+    /// See [`Cluster::group_leaders`].
+    pub(super) fn group_leaders(&self) -> Vec<NodeId> {
+        self.leaders.of_groups()
+    }
+
+    /// Forgets the groups of a cluster that starts again from empty folders.
+    pub(super) fn forget_groups(&mut self) {
+        self.leaders.forget_groups();
+    }
+
+    /// The cluster as if every node were running.
+    pub(super) fn cluster<'a>(&'a self, group_leaders: &'a [NodeId]) -> Cluster<'a> {
+        let (nodes, roles) = (&self.nodes, &self.roles);
+        Cluster { nodes, roles, running: nodes, leader: self.leader(nodes), group_leaders, source: None }
+    }
+
+    /// The leader that a recording stores with a fault: that of a group which the fault hits, or else the
+    /// latest.
+    fn leader_for(&self, disruption: &Disruption) -> Option<NodeId> {
+        let group_leaders = self.group_leaders();
+        let cluster = self.cluster(&group_leaders);
+        let targets = [&hit(disruption, &cluster)[..], disruption.nodes()].concat();
+        let node = targets.iter().find(|node| group_leaders.contains(node)).or(targets.first());
+        node.map_or(cluster.leader, |node| cluster.leader_of(*node))
     }
 
     /// A fault id that the run has not used.
@@ -366,8 +386,15 @@ impl Faults {
         let is_settled = self.ending.is_empty() && self.membership.is_settled();
         let ready = if is_settled { world.ready() } else { Vec::new() };
         self.scheduler.observe(now, Observation::Ready(&ready));
-        let cluster =
-            Cluster { nodes: &self.nodes, roles: &self.roles, running: &running, leader, source: None };
+        let group_leaders = &self.leaders.of_groups();
+        let cluster = Cluster {
+            nodes: &self.nodes,
+            roles: &self.roles,
+            running: &running,
+            leader,
+            group_leaders,
+            source: None,
+        };
         let mut commands = self.scheduler.due(now, &cluster);
         commands.splice(..0, self.ending.drain(..).map(|id| FaultCommand::Heal { id }));
         self.next_ending_poll = now + ENDING_POLL;
@@ -438,8 +465,8 @@ impl Faults {
     }
 
     fn keeps_limit(&self, new: &Disruption, world: &dyn World) -> bool {
-        let nodes = &self.nodes;
-        let cluster = Cluster { nodes, roles: &self.roles, running: nodes, leader: None, source: None };
+        let group_leaders = self.group_leaders();
+        let cluster = Cluster { leader: None, ..self.cluster(&group_leaders) };
         self.scheduler.max_down == MaxDown::All
             || leaves_majority(new, self.active.values(), &world.ready(), &cluster)
     }

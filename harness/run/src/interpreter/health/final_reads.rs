@@ -129,8 +129,8 @@ pub(crate) fn read_all(
     }
     run.drain(&mut ())?;
     for thread in readers.keys() {
- run.end_client(*thread);
- }
+        run.end_client(*thread);
+    }
     let missing: usize = readers.values().map(|reader| reader.left.len()).sum();
     let missing_text = format!("{missing} of {} final reads are missing", done + missing);
     for mut reader in readers.into_values() {

@@ -154,8 +154,8 @@ fn unserved(
     })?;
     let ended = await_open(run)?;
     for completed in &ended {
- run.end_client(completed.open.thread);
- }
+        run.end_client(completed.open.thread);
+    }
     let failed = ended.into_iter().filter(|completed| completed.op.kind != Kind::Ok);
     let mut nodes: Vec<NodeId> = failed.filter_map(|completed| completed.open.invocation.node).collect();
     nodes.sort_unstable();

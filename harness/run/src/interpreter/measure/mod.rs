@@ -77,15 +77,7 @@ impl<'a> Instruments<'a> {
             }
         }
         if let Some(meter) = &mut self.meter {
-            let nodes = &faults.nodes;
-            let cluster = Cluster {
-                nodes,
-                roles: &faults.roles,
-                running: nodes,
-                leader: faults.leader(nodes),
-                source: None,
-            };
-            meter.fault(command, ops, &cluster);
+            meter.fault(command, ops, &faults.cluster(&faults.group_leaders()));
         }
     }
 

@@ -123,6 +123,11 @@ impl Inference {
         self.elect(node)
     }
 
+    /// The leader, as long as there is evidence for one.
+    pub(super) fn leader(&self) -> Option<NodeId> {
+        self.evidence.and(self.leader)
+    }
+
     fn elect(&mut self, node: NodeId) -> Option<NodeId> {
         (self.leader.replace(node) != Some(node)).then_some(node)
     }

@@ -7,6 +7,7 @@
 pub(super) mod events;
 pub(super) mod invariants;
 mod leader;
+mod groups;
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -22,8 +23,9 @@ use super::clients::{Completed, mean_interval};
 use super::faults::Faults;
 use super::record::reporter::Reporter;
 use events::SeenEvents;
+use groups::Inferences;
 use invariants::Invariants;
-use leader::{Evidence, Inference};
+use leader::Evidence;
 
 /// Minimum interval between a reader's reads during a fault and shortly after it.
 const BUSY: Duration = Duration::from_millis(40);
@@ -42,7 +44,7 @@ pub(super) struct SystemView {
     /// Whether the totals have the number of restarts even without trials.
     counts_restarts: bool,
     /// `None` if the system reports its leader, or is known to have none.
-    inference: Option<Inference>,
+    inference: Option<Inferences>,
     /// The thread of each node's reader, and when it last read.
     readers: BTreeMap<NodeId, (usize, Time)>,
     /// When a write last ended, and when one was last acknowledged.
@@ -56,7 +58,7 @@ impl SystemView {
         let infers = is_black_box && plan.system.leads.is_none() && plan.nodes > 1;
         SystemView {
             invariants: Invariants::new(invariants, plan.system.allowed_behaviours),
-            inference: infers.then(Inference::default),
+            inference: infers.then(|| Inferences::new(&plan.roles())),
             follows_progress: is_black_box || plan.nemesis.adaptive().is_some(),
             counts_restarts: is_black_box,
             ..SystemView::default()
@@ -67,7 +69,7 @@ impl SystemView {
     /// writes.
     pub(super) fn trust_one_write(&mut self) {
         if let Some(inference) = &mut self.inference {
-            inference.trusts_one_write = true;
+            inference.whole.trusts_one_write = true;
         }
     }
 
@@ -114,24 +116,20 @@ impl SystemView {
         (open.invoked > faults.changed).then_some(node)
     }
 
-    /// Handles a write that `node` has acknowledged. Returns the leader if it changed.
-    pub(super) fn observe_write(&mut self, first: NodeId, node: NodeId, faults: &Faults) -> Option<NodeId> {
-        let inference = self.inference.as_mut()?;
-        inference.observe_faults(faults.unused_id());
-        inference.observe_write(first, node, faults.changed == Time::ZERO)
+    /// Handles a write that `node` has acknowledged. Returns the new leaders.
+    pub(super) fn observe_write(&mut self, first: NodeId, node: NodeId, faults: &Faults) -> Vec<NodeId> {
+        let Some(inference) = &mut self.inference else { return Vec::new() };
+        inference.observe_write(first, node, faults.unused_id(), faults.changed == Time::ZERO)
     }
 
-    /// Infers the leader from the traffic between nodes, and returns it if it changed. After the first fault,
-    /// this is done only if a leader was found before: a fault can concentrate traffic even in a leaderless
-    /// system.
+    /// Infers leaders from the traffic between nodes, and returns the new ones.
     pub(super) fn observe_traffic(
         &mut self,
         now: Time,
         faults: &Faults,
         world: &mut dyn World,
-    ) -> Option<NodeId> {
-        let is_reliable =
-            |inference: &&mut Inference| inference.evidence.is_some() || faults.changed == Time::ZERO;
+    ) -> Vec<NodeId> {
+        let Some(inference) = &mut self.inference else { return Vec::new() };
         // Count only traffic within a role. A proxy or a database is the centre of its callers, but not their
         // leader.
         let role = |node| faults.roles.of(node).map(|role| &role.name);
@@ -139,7 +137,7 @@ impl SystemView {
             let delivered = world.instrumentation().map(Instrumentation::delivered).unwrap_or_default();
             delivered.into_iter().filter(|(link, _)| role(link.from) == role(link.to)).collect()
         };
-        self.inference.as_mut().filter(is_reliable)?.observe_traffic(now, within_roles)
+        inference.observe_traffic(now, faults.changed == Time::ZERO, within_roles)
     }
 
     /// Returns the reader threads of `nodes` that are idle and due to read back a write that `writer` has
@@ -174,7 +172,7 @@ impl SystemView {
         let Reporter { plan, record, observer, .. } = reporter;
         let restarts = faults.restarts;
         record.totals.restarts = self.counts_restarts.then_some(restarts);
-        let evidence = self.inference.as_ref().and_then(|inference| inference.evidence);
+        let evidence = self.inference.as_ref().and_then(Inferences::evidence);
         let leader = evidence.map(|evidence| match evidence {
             Evidence::Writes => "the leader was inferred: the node that acknowledges writes",
             Evidence::Traffic => "the leader was inferred: the centre of the traffic between nodes",

@@ -21,7 +21,10 @@ impl Layout {
 
     pub(super) fn resolve(&self, fault: &Fault, leader: Option<NodeId>, seed: Seed) -> Option<Disruption> {
         let Layout { nodes, roles } = self;
-        fault.resolve(&Cluster { nodes, roles, running: nodes, leader, source: None }, &mut seed.rng())
+        fault.resolve(
+            &Cluster { nodes, roles, running: nodes, leader, group_leaders: &[], source: None },
+            &mut seed.rng(),
+        )
     }
 
     /// A fault that causes `disruption` without a random choice.

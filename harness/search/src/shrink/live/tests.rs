@@ -77,8 +77,14 @@ fn effects(plan: &Plan, mut leader: NodeId) -> Effects {
     let mut effects = Effects::default();
     let mut cut = None;
     while let Some(now) = scheduler.next_due() {
-        let cluster =
-            Cluster { nodes: &nodes, roles: &roles, running: &nodes, leader: Some(leader), source: None };
+        let cluster = Cluster {
+            nodes: &nodes,
+            roles: &roles,
+            running: &nodes,
+            leader: Some(leader),
+            group_leaders: &[],
+            source: None,
+        };
         for command in scheduler.due(now, &cluster) {
             match command {
                 FaultCommand::Inject { disruption: Disruption::Links { links, .. }, .. } => {
