@@ -28,10 +28,10 @@ pub(super) fn report(record: &mut Record, rules: &Rules) -> Vec<Problem> {
     }
     let baseline = report_baseline(record);
     let stale_answers = report_stale_answers(record);
-    note_few_races(record);
     if guarantees.is_black_box {
         mark_idle_faults(record);
     }
+    note_few_races(record);
     // If the budget or `--only` has left out trials, some kinds of fault may have had no effect. That does
     // not make the run vacuous, unless the user has named one that was never injected; the verdict lists
     // those kinds as untested. But stalls must not have used up the budget, since a calm machine might have

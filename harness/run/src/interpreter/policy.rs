@@ -18,7 +18,8 @@ pub(crate) struct Policy<'a> {
     /// Whether the run waits until requests succeed, and learns which nodes serve them.
     pub(crate) warms_up: bool,
     pub(crate) insight: Insight,
-    /// Whether the verdict says how much requests have overlapped. That needs replies that are checked.
+    /// Whether the verdict says how much requests have overlapped. That needs replies that are checked, and
+    /// a workload whose options the user can change.
     pub(crate) counts_overlap: bool,
     /// Whether the verdict has a result for each trial.
     pub(crate) lists_trials: bool,
@@ -64,7 +65,10 @@ impl Policy<'_> {
                 SystemKind::ReferenceAsBlackBox(_) => Insight::RequestedEvents,
                 _ => Insight::Events,
             },
-            counts_overlap: !is_by_hand && plan.has_clients() && !plan.is_unchecked(),
+            counts_overlap: !is_by_hand
+                && plan.has_clients()
+                && !plan.is_unchecked()
+                && !matches!(kind, SystemKind::Maelstrom),
             lists_trials: kind.is_program(),
             has_lasting_cluster: plan.is_exclusive(),
             awaits_kubelet: system_file.is_some_and(ExternalProgram::has_pods),

@@ -15,7 +15,9 @@ const RESTART: &str = "time-limit = '10s'
 /// The final reads follow at once.
 const RESTART_AT_END: &str = "time-limit = '10s'
     nemesis.script = [{ at = '8s', do = { fault = 'kill', target = 'all' } }]";
+/// Without mixes, the first key stays in use.
 const RESTART_SECOND_API: &str = "time-limit = '10s'
+    mixes.recorded = []
     nemesis.script = [{ at = '8s', for = '1s', do = { fault = 'kill', target = 'n3' } }]";
 
 fn run(layout: Layout, plan: &str, interceptor: Interceptor) -> Outcome {

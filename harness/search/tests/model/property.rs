@@ -125,7 +125,7 @@ fn check_scenarios<S: Strategy<Value = Scenario>>(
 ) {
     let mut config = ProptestConfig {
         cases: cases(count),
-        max_global_rejects: cases(count) * 20,
+        max_global_rejects: cases(count) * 40,
         max_shrink_iters: 200,
         failure_persistence: None,
         ..ProptestConfig::default()

@@ -138,11 +138,12 @@ fn by_system<T: Serialize>(
 }
 
 fn workloads() -> Listing {
-    let head = ["workload", "what clients request", "options: default (the range that runs vary)"];
+    let head = ["workload", "what clients request; options with default and range"];
     list(&head, &rashomon_plan::registry::workloads(), |info| {
-        let requests = format!("{} (checked by {})", info.summary, info.checkers.join(", "));
         let options = info.options.iter().map(|one| format!("{} {}", one.option.name(), one.describe()));
-        let cells = vec![info.name.into(), requests, options.collect::<Vec<_>>().join(", ")];
+        let (checkers, options) = (info.checkers.join(", "), options.collect::<Vec<_>>().join(", "));
+        let cells =
+            vec![info.name.into(), format!("{} (checked by {checkers}). Options: {options}", info.summary)];
         let options = info.options.iter().map(|&WorkloadOption { option, default, range }| {
             let range = [range.0, range.1].map(|number| option.text(number));
             json!({

@@ -158,6 +158,9 @@ impl Interpreter<'_> {
         };
         self.clients.update_mix(self.world.now(), false);
         self.reporter.record.mixes = self.clients.mixer.finish();
+        if self.record().write_operations.is_empty() {
+            self.reporter.record.totals.overlap = None;
+        }
         self.reporter.record.totals.tested = self.world.now().since(start).into();
         self.faults.report_plan(&mut self.reporter.record);
         let served = self.reporter.record.totals.served;
