@@ -79,6 +79,15 @@ impl Call {
         };
         self.steps.iter().map(resolve).collect()
     }
+
+    /// The entry of a call that any backend may apply. If the call is malformed, returns the error to send to
+    /// the client.
+    pub fn entry(&self) -> Result<Entry, RpcError> {
+        let [(_, amount)] = self.resolve(&["any".to_owned()])?[..] else {
+            return Err(malformed("a call through a proxy has one step".to_owned()));
+        };
+        Ok(Entry { id: self.id, step: 0, action: Action::Do, amount })
+    }
 }
 
 /// The answer to a bad request.
@@ -138,6 +147,12 @@ impl Ledger {
         self.0.push(entry);
     }
 
+    /// The fields of the entries that one reply has, from this position on.
+    pub fn page(&self, from: usize) -> Vec<(u64, usize, Action, i32)> {
+        let page = self.0.iter().skip(from).take(PAGE);
+        page.map(|entry| (entry.id, entry.step, entry.action, entry.amount)).collect()
+    }
+
     /// Answers a client's request to the backend.
     pub fn serve<P: Protocol<Reply = Reply>>(
         &self,
@@ -146,8 +161,6 @@ impl Ledger {
         cx: &mut Context<'_, P>,
     ) {
         let Request::Ledger { from } = request else { return cx.refuse(ticket, RpcError::wrong_role()) };
-        let page = self.0.iter().skip(*from).take(PAGE);
-        let entries = page.map(|entry| (entry.id, entry.step, entry.action, entry.amount)).collect();
-        cx.reply(ticket, Reply::LedgerOk { entries });
+        cx.reply(ticket, Reply::LedgerOk { entries: self.page(*from) });
     }
 }

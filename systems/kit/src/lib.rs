@@ -1,7 +1,8 @@
 //! Building blocks that several reference systems share: reliable channels, the timing of elections, a
-//! key-value store, and small tools for types, invariants and tests.
+//! key-value store, balancing policies, and small tools for types, invariants and tests.
 
 mod attempts;
+pub mod balancing;
 mod channel;
 mod detector;
 pub mod files;

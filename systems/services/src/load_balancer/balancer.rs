@@ -5,8 +5,9 @@ use std::time::Duration;
 use rand::RngExt;
 use rashomon_core::rpc::{ErrorCode, RpcError};
 use rashomon_core::{Node, NodeId, Ticket};
+use rashomon_kit::balancing::{Policy, draw, max_flows};
 use rashomon_kit::few_entries;
-use rashomon_kit::ledger::{Action, Call, Entry, Reply, Request, malformed};
+use rashomon_kit::ledger::{Call, Entry, Reply, Request, malformed};
 use serde_json::{Value, json};
 use tracing::{info, warn};
 
@@ -14,10 +15,9 @@ use super::bugs::{
     DRAIN_CUTS_CONNECTIONS, RELOAD_RESTARTS_ROTATION, REUSE_AFTER_TIMEOUT, SENT_CALL_RETRIED,
     TIMEOUT_AS_REFUSAL,
 };
-use super::policy::{self, Policy, max_flows};
 use super::protocol::{BalancerProtocol, Cx, Message, Probe, Record, Timer};
 use super::system::Config;
-use super::upstream::{Connection, Upstream};
+use super::upstream::{Connection, Upstream, candidates};
 
 /// The time between health checks, which is also their timeout.
 const CHECK_INTERVAL: Duration = Duration::from_millis(200);
@@ -78,22 +78,19 @@ impl Balancer {
             .zip(weights)
             .map(|(backend, weight)| Upstream::new(*backend, weight))
             .collect();
-        policy.rebuild(&upstreams);
+        policy.rebuild(&candidates(&upstreams));
         Balancer { config, policy, upstreams, attempts: Vec::new(), round: 0, budget: MAX_BUDGET }
     }
 
     fn call(&mut self, ticket: Ticket, call: &Call, cx: &mut Cx<'_>) -> Result<(), RpcError> {
-        let [(_, amount)] = call.resolve(&["any".to_owned()])?[..] else {
-            return Err(malformed("a call through a balancer has one step".to_owned()));
-        };
+        let entry = call.entry()?;
         if self.attempts.len() >= cx.limit(256, 8) {
             return Err(RpcError::unavailable("too many calls are in progress", None));
         }
         let flow = call.session.unwrap_or(call.id);
-        let backend = self.policy.choose(&self.upstreams, flow, cx);
+        let backend = self.policy.choose(&candidates(&self.upstreams), flow, cx);
         let backend = backend.ok_or_else(|| RpcError::unavailable("no backend is available", None))?;
         self.budget = (self.budget + self.config.retry_budget).min(MAX_BUDGET);
-        let entry = Entry { id: call.id, step: 0, action: Action::Do, amount };
         let exchange =
             Exchange { ticket, entry, idempotent: call.idempotent, was_sent: false, failed: Vec::new() };
         self.begin(exchange, backend, matches!(self.policy, Policy::Maglev(_)).then_some(flow), cx);
@@ -142,7 +139,7 @@ impl Balancer {
         if is_safe
             && exchange.failed.len() < MAX_ATTEMPTS
             && self.budget >= RETRY_COST
-            && let Some(next) = policy::draw(&self.upstreams, &exchange.failed, cx)
+            && let Some(next) = draw(&candidates(&self.upstreams), &exchange.failed, cx)
         {
             self.budget -= RETRY_COST;
             return self.begin(exchange, next, None, cx);
@@ -169,7 +166,7 @@ impl Balancer {
                 self.upstreams.iter().map(|upstream| upstream.weight).collect(),
             )]);
             self.upstreams[backend].report(cx);
-            self.policy.rebuild(&self.upstreams);
+            self.policy.rebuild(&candidates(&self.upstreams));
         }
         if weight == 0 && cx.has(DRAIN_CUTS_CONNECTIONS) {
             while let Some(attempt) = self.take(|attempt| attempt.backend == backend, cx) {
@@ -186,7 +183,7 @@ impl Balancer {
     fn check_health(&mut self, cx: &mut Cx<'_>) {
         for backend in 0..self.upstreams.len() {
             if self.upstreams[backend].end_round(&self.config, cx) {
-                self.policy.rebuild(&self.upstreams);
+                self.policy.rebuild(&candidates(&self.upstreams));
             }
         }
         self.round = cx.rng().random();

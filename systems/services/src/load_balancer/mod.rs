@@ -19,7 +19,7 @@
 //! mark a backend as down, and `rise` the number of answered checks that mark it as up again. `balancer.rs`,
 //! `upstream.rs`
 //!
-//! The option `policy` selects among the backends that are up and not drained. `policy.rs`, `maglev.rs`
+//! The option `policy` selects among the backends that are up and not drained. `systems/kit/src/balancing`
 //!
 //! | policy        | chooses                                                                                             |
 //! |---------------|-----------------------------------------------------------------------------------------------------|
@@ -88,8 +88,6 @@ mod protocol;
 mod system;
 
 mod balancer;
-mod maglev;
-mod policy;
 mod upstream;
 
 mod backend;

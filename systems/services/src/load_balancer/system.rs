@@ -6,11 +6,11 @@ use rashomon_core::{
     BootError, FaultKind, Invariant, Node, NodeId, OptionInfo, RoleInfo, Scenario, Serves, Setup, StateView,
     System, SystemInfo, Unit,
 };
+use rashomon_kit::balancing::Policy;
 
 use super::backend::Backend;
 use super::balancer::Balancer;
-use super::bugs::{ALLOWED_BEHAVIOURS, BUGS};
-use super::policy::Policy;
+use super::bugs::{ALLOWED_BEHAVIOURS, BUGS, NEXT_INHERITS_SHARE};
 use super::protocol::{BalancerProtocol, Probe, Record};
 use super::{invariants, views};
 
@@ -113,7 +113,11 @@ impl System for LoadBalancer {
             fall: setup.count(&FALL, 100)?,
             retry_budget: setup.count(&RETRY_BUDGET, 1000)?,
         };
-        Ok(Box::new(Balancer::boot(config, Policy::named(setup.choice(&POLICY)?), &records)))
+        let mut policy = Policy::named(setup.choice(&POLICY)?);
+        if let Policy::RoundRobin { advances_by_one, .. } = &mut policy {
+            *advances_by_one = setup.has(NEXT_INHERITS_SHARE);
+        }
+        Ok(Box::new(Balancer::boot(config, policy, &records)))
     }
 
     fn invariants() -> Vec<Invariant<Probe>> {

@@ -1,8 +1,7 @@
-//! Tests of the documented behaviour of nginx and Maglev, of retries, and of malformed requests.
+//! Tests of the documented behaviour of nginx, of retries, and of malformed requests.
 
 use rashomon_kit::testing::Scenario;
 
-use super::maglev::populate;
 use super::{LoadBalancer, Message, Timer};
 
 const CALL: &str = r#"{"type":"call","id":1,"steps":[["any",1]]}"#;
@@ -19,16 +18,6 @@ fn weights_5_1_1_give_the_order_of_nginx_also_after_a_restart() {
     cluster.restart(1);
     (0..14).for_each(|_| cluster.request(1, CALL));
     assert_eq!(chosen(&cluster.transcript(&[])), "3343533".repeat(2));
-}
-
-#[test]
-fn maglev_shares_evenly_and_moves_little_when_a_backend_leaves() {
-    let slots = |table: &[usize], backend| table.iter().filter(|other| **other == backend).count();
-    let (before, after) = (populate(&[1; 10]), populate(&[1, 1, 1, 0, 1, 1, 1, 1, 1, 1]));
-    assert!((0..10).all(|backend| (102..=103).contains(&slots(&before, backend))));
-    let moved = before.iter().zip(&after).filter(|(old, new)| **old != 3 && old != new).count();
-    assert!(slots(&after, 3) == 0 && moved < before.len() / 20, "{moved}");
-    assert_eq!(slots(&populate(&[3, 1]), 1), 255);
 }
 
 #[test]

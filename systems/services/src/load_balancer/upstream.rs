@@ -1,6 +1,7 @@
 //! What a balancer knows about one backend: its weight, its health, and the idle connections to it.
 
 use rashomon_core::NodeId;
+use rashomon_kit::balancing::Candidate;
 use tracing::{info, warn};
 
 use super::bugs::RECOVERED_WITH_WEIGHT_ONE;
@@ -16,6 +17,14 @@ pub(super) struct Connection {
     /// How many calls were sent on it, and how many responses were received.
     pub(super) sent: u64,
     pub(super) received: u64,
+}
+
+/// The backends as a policy sees them.
+pub(super) fn candidates(upstreams: &[Upstream]) -> Vec<Candidate> {
+    upstreams
+        .iter()
+        .map(|upstream| Candidate { weight: upstream.effective_weight(), load: upstream.load })
+        .collect()
 }
 
 #[derive(Debug)]
@@ -39,7 +48,7 @@ impl Upstream {
     }
 
     /// Its weight, or 0 while it is down.
-    pub(super) fn effective_weight(&self) -> u32 {
+    fn effective_weight(&self) -> u32 {
         if self.is_up { self.weight } else { 0 }
     }
 

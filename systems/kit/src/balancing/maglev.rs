@@ -1,8 +1,8 @@
-//! Maglev hashing (3.4), and connection tracking (3.3).
+//! Consistent hashing and connection tracking, from sections 3.4 and 3.3 of Eisenbud et al., *Maglev* (2016).
 
 use std::collections::VecDeque;
 
-use rashomon_core::Seed;
+use rashomon_core::{Context, Protocol, Seed};
 
 /// The size of the lookup table. It is prime, so that stepping through the table with any stride visits all
 /// slots.
@@ -13,7 +13,7 @@ const SLOTS: usize = 1021;
 /// Each backend prefers the slots in an order of its own. They take turns to claim their next free slot, with
 /// as many turns as their weight. So shares are almost exact, and most slots keep their backend when another
 /// one leaves.
-pub(super) fn populate(weights: &[u32]) -> Vec<usize> {
+fn populate(weights: &[u32]) -> Vec<usize> {
     let hash = |name, backend: usize| (Seed(backend as u64).split(name).0 >> 32) as usize;
     let mut next: Vec<usize> = (0..weights.len()).map(|backend| hash("offset", backend) % SLOTS).collect();
     let rounds = 0..weights.iter().copied().max().unwrap_or(0);
@@ -29,8 +29,14 @@ pub(super) fn populate(weights: &[u32]) -> Vec<usize> {
     table.into_iter().flatten().collect()
 }
 
+/// Maximum number of flows that a proxy tracks.
+pub fn max_flows<P: Protocol>(cx: &Context<'_, P>) -> usize {
+    cx.limit(1024, 4)
+}
+
+/// The lookup table, and the tracked flows.
 #[derive(Debug, Default)]
-pub(super) struct Maglev {
+pub struct Maglev {
     table: Vec<usize>,
     /// The backend of each flow, the latest first. A change of the table does not move these flows.
     tracked: VecDeque<(u64, usize)>,
@@ -54,5 +60,20 @@ impl Maglev {
             self.tracked.truncate(limit);
             backend
         })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::populate;
+
+    #[test]
+    fn maglev_shares_evenly_and_moves_little_when_a_backend_leaves() {
+        let slots = |table: &[usize], backend| table.iter().filter(|other| **other == backend).count();
+        let (before, after) = (populate(&[1; 10]), populate(&[1, 1, 1, 0, 1, 1, 1, 1, 1, 1]));
+        assert!((0..10).all(|backend| (102..=103).contains(&slots(&before, backend))));
+        let moved = before.iter().zip(&after).filter(|(old, new)| **old != 3 && old != new).count();
+        assert!(slots(&after, 3) == 0 && moved < before.len() / 20, "{moved}");
+        assert_eq!(slots(&populate(&[3, 1]), 1), 255);
     }
 }
