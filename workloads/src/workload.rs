@@ -329,6 +329,7 @@ pub fn all() -> &'static [WorkloadInfo] {
         Mutex::FENCED,
         Effects::INFO,
         Effects::SAGAS,
+        Effects::MESH,
         Consensus::INFO,
         Lookup::INFO,
         Cluster::INFO,

@@ -51,6 +51,8 @@ pub enum Scenario {
     DeadNodeRemoval,
     /// A system-specific scenario.
     Custom(&'static CustomScenario),
+    /// For a system whose other nodes serve their clients while the nodes of this role are down.
+    ControlPlaneOutage(&'static str),
     /// For a system whose nodes answer, if only with an error, while others are down.
     Outage,
     /// Supported by every system.
@@ -123,6 +125,9 @@ impl Scenario {
                 ("dead-node-removal", "removes a dead node, and is not disturbed by its return")
             }
             Scenario::Custom(custom) => (custom.name, custom.summary),
+            Scenario::ControlPlaneOutage(_) => {
+                ("control-plane-outage", "serves every call while the control plane is down")
+            }
             Scenario::Outage => ("outage", "answers every request while up to a majority is down"),
             Scenario::Liveness => {
                 ("liveness", "serves every kind of operation without faults, under one leader")

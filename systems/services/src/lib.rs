@@ -1,9 +1,10 @@
-//! Reference systems that applications build on: locks, queues, load balancers and sagas.
+//! Reference systems that applications build on: locks, queues, load balancers, sagas and a service mesh.
 
 pub mod lock;
 pub mod queue;
 pub mod load_balancer;
 pub mod saga;
+pub mod mesh;
 pub mod echo;
 
 use rashomon_core::AnySystem;
@@ -16,6 +17,7 @@ pub fn systems() -> Vec<AnySystem> {
         AnySystem::of::<queue::Queue>(),
         AnySystem::of::<load_balancer::LoadBalancer>(),
         AnySystem::of::<saga::Saga>(),
+        AnySystem::of::<mesh::Mesh>(),
         AnySystem::of::<echo::Echo>(),
     ]
 }

@@ -9,7 +9,7 @@ use rashomon_core::generator::{GeneratorContext, Invocation, Next};
 use rashomon_core::{Kind, Op, Time};
 use serde_json::json;
 
-use super::{Cluster, closing, invocation, position};
+use super::{AT_ONCE, Cluster, closing, invocation, position};
 
 /// The time between two changes of a weight. It is long enough that most weights stay the same while their
 /// backend fails and recovers.
@@ -19,8 +19,6 @@ const RECONFIGURE: Duration = Duration::from_secs(1);
 const MEASURED: usize = 40;
 /// During that measurement, a weight is set again to its current value after every this many calls.
 const RELOAD_EVERY: usize = 4;
-/// Maximum number of concurrent operations in the closing phase, which must not overload the system.
-const AT_ONCE: usize = 4;
 
 /// What clients know about the weight of one backend at one balancer.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

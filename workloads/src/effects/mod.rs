@@ -1,7 +1,8 @@
-//! Calls with side effects, either through a load balancer or as sagas. Each backend records the calls that
-//! it applied in a *ledger*, which clients read.
+//! Calls with side effects, through a load balancer or a service mesh, or as sagas. Each backend records the
+//! calls that it applied in a *ledger*, which clients read.
 
 mod balanced;
+mod meshed;
 mod sagas;
 
 use std::time::Duration;
@@ -15,11 +16,18 @@ use serde_json::json;
 use crate::Field;
 use crate::workload::{Request, RequestExample, Workload, WorkloadInfo, expect_type, list};
 use balanced::Balanced;
+use meshed::Meshed;
 use sagas::Sagas;
 
 /// The page size of ledger reads. A read that returns fewer entries has reached the end of the ledger.
 const PAGE: usize = 500;
+/// Maximum number of concurrent operations in the closing phase, which must not overload the system.
+const AT_ONCE: usize = 4;
 
+const CALL: RequestExample<'_> = RequestExample {
+    request: r#"{"type":"call","id":7,"idempotent":false,"steps":[["any",3]]}"#,
+    reply: r#"{"type":"call_ok","id":7,"backend":"n3"}"#,
+};
 const LEDGER: RequestExample<'_> = RequestExample {
     request: r#"{"type":"ledger","from":0}"#,
     reply: r#"{"type":"ledger_ok","entries":[[7,0,"do",3]]}"#,
@@ -39,12 +47,14 @@ pub struct Effects {
 enum Calls {
     Balanced(Balanced),
     Sagas(Sagas),
+    Meshed(Meshed),
 }
 
-/// The state that load-balanced calls and sagas both need, such as the nodes of each role.
+/// The state that all kinds of calls need, such as the nodes of each role.
 #[derive(Debug)]
 struct Cluster {
     balancers: Vec<NodeId>,
+    callers: Vec<NodeId>,
     backends: Vec<NodeId>,
     last_id: u64,
 }
@@ -104,10 +114,7 @@ impl Effects {
                 full specification.",
         ops: &["call", "configure", "ledger"],
         requests: &[
-            RequestExample {
-                request: r#"{"type":"call","id":7,"idempotent":false,"steps":[["any",3]]}"#,
-                reply: r#"{"type":"call_ok","id":7,"backend":"n3"}"#,
-            },
+            CALL,
             RequestExample {
                 request: r#"{"type":"configure","backend":"n3","weight":2}"#,
                 reply: r#"{"type":"configure_ok","sharing":"rotation"}"#,
@@ -162,8 +169,47 @@ impl Effects {
         ..Effects::INFO
     };
 
+    /// Calls through a service mesh.
+    pub const MESH: WorkloadInfo = WorkloadInfo {
+        name: "mesh-effects",
+        summary: "send calls through a service mesh, change its rules, and read the ledgers",
+        notes: "This workload extends `effects`. The node that gets a `call` is its caller. `apply` replaces \
+                all rules, unless a later `revision` is stored. It lists the instances of two versions, the \
+                canary's `percent` of the calls, and the denied callers. `rollout` returns the stored \
+                revision, and the latest that every sidecar has; either may be 0 for none.\n\n\
+                If the mesh does not pass a call on, the reply has `refused` instead of `backend`: \
+                `denied` or `no-route`.",
+        ops: &["call", "apply", "rollout", "ledger"],
+        requests: &[
+            CALL,
+            RequestExample {
+                request: r#"{"type":"apply","revision":2,"stable":["n4"],"canary":["n6"],"percent":10,"denied":["n2"]}"#,
+                reply: r#"{"type":"apply_ok"}"#,
+            },
+            RequestExample {
+                request: r#"{"type":"rollout"}"#,
+                reply: r#"{"type":"rollout_ok","revision":2,"applied":1}"#,
+            },
+            LEDGER,
+        ],
+        make: || Effects::of(Calls::Meshed(Meshed::default())),
+        fields: &[
+            Field::of_client("call.id"),
+            Field::of_client("from"),
+            Field::optional("steps", "1"),
+            Field::optional("idempotent", "false"),
+            Field::of_client("revision"),
+            Field::optional("stable", ""),
+            Field::optional("canary", ""),
+            Field::optional("percent", "").within(0, 100),
+            Field::optional("denied", ""),
+        ],
+        ..Effects::INFO
+    };
+
     fn of(calls: Calls) -> Box<dyn Workload> {
-        let cluster = Cluster { balancers: NodeId::first(1), backends: NodeId::first(1), last_id: 0 };
+        let one = || NodeId::first(1);
+        let cluster = Cluster { balancers: one(), callers: one(), backends: one(), last_id: 0 };
         Box::new(Effects { calls, cluster, cursors: vec![0], is_closing: false })
     }
 }
@@ -174,12 +220,14 @@ impl Generator<Invocation> for Effects {
         let invocation = match &mut self.calls {
             Calls::Balanced(calls) if self.is_closing => return calls.next_closing(context),
             Calls::Sagas(calls) if self.is_closing => return calls.next_closing(cluster, context),
+            Calls::Meshed(calls) if self.is_closing => return calls.next_closing(cluster, context),
             _ if context.rng.random_ratio(1, 6) => {
                 let backend = context.rng.random_range(0..self.cursors.len());
                 ledger(self.cursors[backend], Some(cluster.backends[backend]))
             }
             Calls::Balanced(calls) => calls.next(cluster, context),
             Calls::Sagas(calls) => calls.next(cluster, context),
+            Calls::Meshed(calls) => calls.next(cluster, context),
         };
         Next::Do(context.thread(), invocation)
     }
@@ -193,6 +241,7 @@ impl Generator<Invocation> for Effects {
         match &mut self.calls {
             Calls::Balanced(calls) => calls.update(&self.cluster, op),
             Calls::Sagas(calls) => calls.update(thread, op),
+            Calls::Meshed(calls) => calls.update(op),
         }
     }
 }
@@ -203,6 +252,10 @@ impl Workload for Effects {
         match &*invocation.f {
             "call" => Request::new("call", ["id", "idempotent", "steps"].map(field)),
             "configure" => Request::new("configure", ["backend", "weight"].map(field)),
+            "apply" => {
+                Request::new("apply", ["revision", "stable", "canary", "percent", "denied"].map(field))
+            }
+            "rollout" => Request::new("rollout", []).read_only(),
             "outcome" => Request::new("outcome", [field("id")]).read_only(),
             _ => Request::new("ledger", [field("from")]).read_only(),
         }
@@ -220,7 +273,10 @@ impl Workload for Effects {
                 return Err("`id` is not a non-negative integer".to_owned());
             }
             ("call", Calls::Sagas(_)) => json!({"id": field("id")}),
-            ("call", Calls::Balanced(_)) => {
+            ("call", Calls::Meshed(_)) if !field("refused").is_null() => {
+                json!({"id": field("id"), "refused": one_of("refused", &["denied", "no-route"])?})
+            }
+            ("call", _) => {
                 json!({"id": field("id"), "backend": field("backend").as_str().ok_or("`backend` is not a string")?})
             }
             ("configure", _) if field("sharing").is_null() => asked.clone(),
@@ -228,6 +284,11 @@ impl Workload for Effects {
                 let sharing = one_of("sharing", &["rotation", "random", "other"])?;
                 json!({"backend": asked["backend"], "weight": asked["weight"], "sharing": sharing})
             }
+            ("apply", _) => asked.clone(),
+            ("rollout", _) if field("revision").is_u64() && field("applied").is_u64() => {
+                json!({"revision": field("revision"), "applied": field("applied")})
+            }
+            ("rollout", _) => return Err("`revision` or `applied` is not a non-negative integer".to_owned()),
             ("outcome", _) => {
                 json!({"state": one_of("state", &["running", "committed", "compensated", "unknown"])?})
             }
@@ -246,9 +307,8 @@ impl Workload for Effects {
     }
 
     fn set_nodes(&mut self, serving: &dyn Fn(&str) -> Vec<NodeId>) {
-        for (nodes, request) in
-            [(&mut self.cluster.balancers, "configure"), (&mut self.cluster.backends, "ledger")]
-        {
+        let Cluster { balancers, callers, backends, .. } = &mut self.cluster;
+        for (nodes, request) in [(balancers, "configure"), (callers, "call"), (backends, "ledger")] {
             if !serving(request).is_empty() {
                 *nodes = serving(request);
             }
@@ -259,12 +319,15 @@ impl Workload for Effects {
     fn is_pinned(&self, invocation: &Invocation) -> bool {
         matches!(&*invocation.f, "ledger" | "configure")
             || matches!(self.calls, Calls::Balanced(_)) && invocation.value["closing"] == true
+            // The rules of a mesh depend on the caller, which must be known even without a reply.
+            || matches!(self.calls, Calls::Meshed(_)) && invocation.f == "call"
     }
 
     fn close(&mut self, timeout: Duration) -> bool {
         match &mut self.calls {
             Calls::Balanced(calls) => calls.close(&mut self.cluster, timeout),
             Calls::Sagas(calls) => calls.close(timeout),
+            Calls::Meshed(calls) => calls.close(&self.cluster, timeout),
         }
         self.is_closing = true;
         true
@@ -298,10 +361,12 @@ impl Workload for Effects {
         let amounts =
             amounts.collect::<Option<Vec<i64>>>().ok_or("type only the amounts of the steps, up to 1000")?;
         invocation.value = match (&*invocation.f, &mut self.calls, &amounts[..]) {
-            ("call", Calls::Balanced(_), [amount @ (1..)]) => {
+            ("call", Calls::Balanced(_) | Calls::Meshed(_), [amount @ (1..)]) => {
                 cluster.call(typed["idempotent"] == true, &json!([["any", amount]])).value
             }
-            ("call", Calls::Balanced(_), _) => return Err("a call has one positive amount".to_owned()),
+            ("call", Calls::Balanced(_) | Calls::Meshed(_), _) => {
+                return Err("a call has one positive amount".to_owned());
+            }
             ("call", Calls::Sagas(_), _) if (2..=cluster.backends.len() + 1).contains(&amounts.len()) => {
                 let mut next = amounts.iter().copied();
                 cluster.saga(amounts.len(), || next.next().unwrap_or_default()).value
@@ -313,6 +378,7 @@ impl Workload for Effects {
                 calls.track_all_weights(cluster);
                 return Ok(());
             }
+            ("apply", Calls::Meshed(calls), _) => calls.adopt(cluster, typed)?.value,
             ("ledger", ..) => ledger(0, None).value,
             _ => return Ok(()),
         };

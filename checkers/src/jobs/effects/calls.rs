@@ -109,6 +109,10 @@ impl Calls {
             report(findings, "crossed", &[sent], || format!("call {id} got the reply to call {other}"));
         }
         let reply = reply.filter(|_| other.is_none());
+        if reply.is_some_and(|reply| reply.get("refused").is_some()) {
+            self.refused.insert(id, sent);
+            return Ok(());
+        }
         let backend = reply
             .filter(|_| !is_saga)
             .map(|reply| reply["backend"].as_str().ok_or("`backend` is not a string"));

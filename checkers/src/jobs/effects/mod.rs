@@ -18,6 +18,12 @@
 //! refused. A backend with weight 0 gets no new call, with or without faults (`drained`). A balancer always
 //! promises the same `sharing` (`changed`).
 //!
+//! **In a mesh.** A call follows the latest revision of the rules that was reported as applied before it
+//! began, or a later one (`unauthorized`, `blocked`, `misrouted`), and it always has a route (`unrouted`). A
+//! refused call has no effect (`phantom`). The control plane reports only revisions that it was sent
+//! (`phantom`), and keeps them (`lost`). At the end it accepts each (`dropped`) and applies it (`stuck`), and
+//! calls are shared as it says (`skew`).
+//!
 //! **At the end.** Every saga has ended (`stuck`). Closing calls run without faults, so they succeed, and
 //! they must commit if no step has a positive amount (`dropped`). Each balancer shares them by its weights
 //! (`skew`). The verdict is unknown unless the history shows what became of each call that is known to have
@@ -34,6 +40,8 @@ mod sagas;
 mod shares;
 mod weights;
 
+mod rules;
+
 use rashomon_core::history::Pair;
 use rashomon_core::{Class, History, Value, Verdict};
 
@@ -45,18 +53,32 @@ use crate::undecided::Undecided;
 use crate::{Budget, Checker, StreamingChecker};
 use calls::Calls;
 use ledgers::Ledgers;
+use rules::Rules;
 use sagas::Outcomes;
 use weights::Weights;
 
-/// Checks calls through a load balancer, and sagas. `docs/reference/checkers.md` has the operations and
-/// anomalies.
+/// Checks calls through a load balancer or a service mesh, and sagas. `docs/reference/checkers.md` has the
+/// operations and anomalies.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Effects;
 
 const NAME: &str = "effects";
 /// The anomalies that must never happen, the worst first.
-const SAFETY: [&str; 9] =
-    ["crossed", "reused", "duplicate", "phantom", "lost", "partial", "changed", "misordered", "drained"];
+const SAFETY: [&str; 13] = [
+    "crossed",
+    "reused",
+    "duplicate",
+    "phantom",
+    "lost",
+    "partial",
+    "changed",
+    "misordered",
+    "drained",
+    "unauthorized",
+    "blocked",
+    "misrouted",
+    "unrouted",
+];
 /// The anomalies of progress, which are reported only after all faults are healed.
 const PROGRESS: [&str; 3] = ["stuck", "dropped", "skew"];
 
@@ -73,6 +95,7 @@ struct Recorded {
     ledgers: Ledgers,
     outcomes: Outcomes,
     weights: Weights,
+    rules: Rules,
     findings: Findings,
 }
 
@@ -81,7 +104,12 @@ impl Recorded {
         let asked = self.nodes.number(node(pair).unwrap_or("the balancer"));
         self.weights.observe(pair.invoke);
         match pair.invoke.f.as_str() {
-            "call" => self.calls.add(asked, pair, &mut self.nodes, &mut self.findings),
+            "call" => {
+                self.rules.add_call(asked, pair)?;
+                self.calls.add(asked, pair, &mut self.nodes, &mut self.findings)
+            }
+            "apply" => self.rules.add_apply(pair, &mut self.nodes, &mut self.findings),
+            "rollout" => self.rules.add_rollout(pair, &mut self.findings),
             "ledger" if node(pair).is_none() => Err("a read of a ledger names no node".to_owned()),
             "ledger" => self.ledgers.add(asked, pair),
             "outcome" => self.outcomes.add(pair),
@@ -101,7 +129,11 @@ impl Recorder for Recorded {
     }
 
     fn bytes(&self) -> usize {
-        self.calls.bytes() + self.ledgers.bytes() + self.outcomes.bytes() + self.weights.bytes()
+        self.calls.bytes()
+            + self.ledgers.bytes()
+            + self.outcomes.bytes()
+            + self.weights.bytes()
+            + self.rules.bytes()
     }
 
     fn check(mut self: Box<Self>, archive: &dyn Archive, budget: &Budget<'_>) -> Result<Verdict, Undecided> {
@@ -125,14 +157,18 @@ impl Recorder for Recorded {
         self.check_drains(&mut findings, budget)?;
         let (calls, entries) = (self.calls.sent(), self.ledgers.entries().count());
         let (ended, weighed) = (self.outcomes.ended(), self.check_shares(&mut findings, budget)?);
+        let ruled = self.check_rules(&mut findings, budget)?;
         let facts = if self.calls.list.iter().any(|call| call.is_saga) {
             format!("{calls} sagas, {ended} ended, {entries} entries in the ledgers")
+        } else if self.rules.is_used {
+            format!("{calls} calls, {entries} entries, {ruled} calls compared with the rules")
         } else {
             format!("{calls} calls, {entries} entries, {weighed} calls compared with the weights")
         };
         let unread = format!("the effects of {unverified} calls were not read");
         let tested = match (entries, unverified) {
             (0, _) => Err("no ledger showed an entry"),
+            _ if self.rules.is_used && ruled == 0 => Err("no call followed a revision that was applied"),
             (_, 0) => Ok(""),
             _ => Err(unread.as_str()),
         };

@@ -17,6 +17,14 @@ use crate::undecided::Undecided;
 /// The accepted probability, per history, of a false positive for a correct random policy.
 const FALSE_POSITIVE: f64 = 1e-9;
 
+/// Whether chance cannot explain the share `seen` of `all` random choices, each with the probability `due`.
+/// The risk of a false positive is divided among `tests` such questions.
+pub(super) fn is_unlikely(seen: f64, due: f64, all: f64, tests: usize) -> bool {
+    // Chernoff's bound for the tails of the binomial distribution, by the Kullback-Leibler divergence.
+    let term = |seen: f64, due: f64| if seen > 0.0 { seen * (seen / due).ln() } else { 0.0 };
+    all * (term(seen, due) + term(1.0 - seen, 1.0 - due)) > (2.0 * tests as f64 / FALSE_POSITIVE).ln()
+}
+
 /// The calls that one backend received during a period in which no weight changed.
 #[derive(Debug)]
 struct Share {
@@ -45,14 +53,7 @@ impl Share {
         match self.sharing {
             // Only one rotation is incomplete, and it has at most `weight` calls for this backend.
             Sharing::Rotation => excess > self.weight.0 + 1e-6,
-            Sharing::Random => {
-                // Chernoff's bound for the tails of the binomial distribution, by the Kullback-Leibler
-                // divergence.
-                let seen = due + (excess / all).copysign(surplus);
-                let term = |seen: f64, due: f64| if seen > 0.0 { seen * (seen / due).ln() } else { 0.0 };
-                all * (term(seen, due) + term(1.0 - seen, 1.0 - due))
-                    > (2.0 * tests as f64 / FALSE_POSITIVE).ln()
-            }
+            Sharing::Random => is_unlikely(due + (excess / all).copysign(surplus), due, all, tests),
             Sharing::Other => false,
         }
     }

@@ -11,6 +11,7 @@ mod faults;
 mod service;
 
 mod bad_requests;
+mod control_plane_outage;
 mod custom;
 mod dead_node_removal;
 mod decommission;
@@ -47,6 +48,7 @@ pub(super) fn run(run: &mut Interpreter<'_>, scenario: Scenario, context: &Conte
         Scenario::InboundPartition => inbound_partition::run(run, rng),
         Scenario::DeadNodeRemoval => dead_node_removal::run(run, rng),
         Scenario::Custom(scenario) => custom::run(run, scenario, rng),
+        Scenario::ControlPlaneOutage(role) => control_plane_outage::run(run, role, rng),
         Scenario::Outage => outage::run(run, rng),
         Scenario::Liveness => liveness::run(run, false),
         Scenario::EveryNodeServes => liveness::run(run, true),

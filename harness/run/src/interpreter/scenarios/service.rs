@@ -24,6 +24,8 @@ struct Service {
     since: Time,
     /// An operation that fails after this long has timed out.
     timeout: Duration,
+    /// The operations that begin at these nodes do not count.
+    ignored: Vec<NodeId>,
     unanswered: Option<String>,
     /// For each kind of operation: how many were refused, or `None` after a success.
     refused: BTreeMap<String, Option<u32>>,
@@ -40,6 +42,7 @@ impl Service {
         Service {
             since,
             timeout,
+            ignored: Vec::new(),
             unanswered: None,
             refused: BTreeMap::new(),
             bypassed,
@@ -49,7 +52,7 @@ impl Service {
 
     /// Counts the completion of an operation, for which the node `first` was asked first.
     fn observe(&mut self, invoked: Time, first: NodeId, is_read: bool, op: &Op) {
-        if invoked < self.since {
+        if invoked < self.since || self.ignored.contains(&first) {
             return;
         }
         if op.kind == Kind::Ok {
@@ -143,9 +146,24 @@ pub(super) fn expect_service(
     must_serve: &[NodeId],
     when: &str,
 ) -> Step {
-    let since = run.now();
-    let leader_changes = run.leader_changes();
-    let mut service = Service::new(since, run.world().call_limit() / 2, must_serve);
+    let service = Service::new(run.now(), run.world().call_limit() / 2, must_serve);
+    check(run, service, duration, when)
+}
+
+/// Runs the clients for this long. Every operation must succeed, except for those at the `ignored` nodes.
+pub(super) fn expect_success(
+    run: &mut Interpreter<'_>,
+    duration: Duration,
+    ignored: &[NodeId],
+    when: &str,
+) -> Step {
+    // With this timeout, no refusal counts as an answer.
+    let service = Service { ignored: ignored.to_vec(), ..Service::new(run.now(), Duration::ZERO, &[]) };
+    check(run, service, duration, when)
+}
+
+fn check(run: &mut Interpreter<'_>, mut service: Service, duration: Duration, when: &str) -> Step {
+    let (since, leader_changes) = (service.since, run.leader_changes());
     run.run_clients(duration, &mut service)?;
     run.drain(&mut service)?;
     if service.refused.is_empty() {
