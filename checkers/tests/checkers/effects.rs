@@ -8,7 +8,7 @@ use crate::corruption::{Change, assert_catches_corruption, harmless, recording};
 use crate::verdicts::{assert_anomaly, assert_respects_budget, assert_unknown, check};
 
 /// The two events of an operation. Its process is `P`, until [`text`] numbers it.
-fn op(f: &str, asked: &Value, end: &str, reply: &Value, node: &str) -> String {
+pub(crate) fn op(f: &str, asked: &Value, end: &str, reply: &Value, node: &str) -> String {
     format!("P invoke {f} {asked} node={node}\nP {end} {f} {reply} node={node}\n")
 }
 
@@ -43,7 +43,7 @@ pub(crate) fn read(backend: &str, entries: &[i32]) -> String {
     )
 }
 
-fn marked(mark: &str, op: &str) -> String {
+pub(crate) fn marked(mark: &str, op: &str) -> String {
     op.replacen('{', &format!(r#"{{"{mark}":true,"#), 1)
 }
 

@@ -22,6 +22,7 @@ mod critical_sections;
 mod critical_sections_oracle;
 mod custom;
 mod effects;
+mod effects_mesh;
 mod effects_oracle;
 mod ephemeral_mutex;
 mod eventual_sets;

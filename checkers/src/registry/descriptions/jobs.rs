@@ -5,8 +5,8 @@ use super::Description;
 pub(super) const DESCRIPTIONS: &[Description] = &[
     Description {
         checker: "effects",
-        summary: "calls through a load balancer, and sagas, have exactly the side effects that their \
-            replies promise",
+        summary: "calls through a load balancer or a mesh, and sagas, have exactly the side effects that \
+            their replies promise",
         notes: "Each backend records its side effects in a *ledger*: an append-only list in the order of \
             time. A *saga* is a call with several steps, which are undone (*compensated*) if the saga \
             cannot finish. The rules are:\n\n\
@@ -18,6 +18,8 @@ pub(super) const DESCRIPTIONS: &[Description] = &[
             - The ledgers have all steps of a committed saga, in order. For a compensated saga, they have \
             its first few steps, followed by their compensations in reverse order.\n\
             - A backend with weight 0 gets no new call, even under faults.\n\
+            - In a mesh, a call follows the last revision that was reported as applied before it began, or \
+            a later one. Without faults, each revision gets applied, and each of its instances gets calls.\n\
             - Calls with `\"closing\": true` are sent after all faults. They must succeed, and be spread \
             over the backends by weight. With the sharing `rotation`, a backend's number of calls may be \
             off by its own weight. With `random`, the tolerance is chosen so that a correct balancer fails \
@@ -29,7 +31,7 @@ pub(super) const DESCRIPTIONS: &[Description] = &[
             `any`, or in a saga a node. Only the id of a saga may be sent again. `ledger` {from} -> \
             {entries: [[id, step, \"do\" or \"undo\", amount]]} and `configure` {backend, weight} -> \
             {sharing} concern the node of the operation. `outcome` {id} -> {state}; with `\"overdue\": \
-            true`, the saga must have ended.",
+            true`, the saga must have ended. A mesh has [`apply` and `rollout`](workloads.md#mesh-effects).",
         indeterminate: "a `call` may be applied at any later time. A `configure` may change the weight at \
             any time until the closing calls.",
         anomalies: "crossed (a client got the reply to another call), reused (an id was accepted for two \
@@ -37,7 +39,8 @@ pub(super) const DESCRIPTIONS: &[Description] = &[
             or state of a call that was refused or never sent), lost, partial (the entries of a saga \
             contradict its outcome), changed (a saga leaves its final state, or a balancer changes its \
             `sharing`), misordered (no order in time explains the entries), drained (a call reached a \
-            backend with weight 0). Liveness anomalies: stuck, dropped, skew.",
+            backend with weight 0). In a mesh: unauthorized (a denied caller got through), blocked (an \
+            allowed one did not), misrouted, unrouted (the reply `no-route`). Liveness anomalies: stuck, dropped, skew.",
         source: "Garcia-Molina and Salem 1987, Sagas, section 1; RFC 9110, section 9.2.2, on idempotent \
             methods.",
     },

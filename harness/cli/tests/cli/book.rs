@@ -76,6 +76,14 @@ fn with_pictures(essay: &str, pictures: &[String]) -> String {
     parts.join("\n\n") + &rest[end..]
 }
 
+/// The usual names of some systems. They are in the titles of the pages, which the book's search prefers.
+const USUAL_NAMES: [(&str, &str); 4] = [
+    ("zab", "ZooKeeper"),
+    ("lock", "a distributed lock"),
+    ("queue", "a message queue"),
+    ("mesh", "a service mesh"),
+];
+
 fn page(system: &SystemInfo, chapter: &str) -> String {
     let SystemInfo { name, family, summary, paper, nodes, .. } = system;
     let folder = format!("systems/{family}/src/{chapter}");
@@ -93,8 +101,10 @@ fn page(system: &SystemInfo, chapter: &str) -> String {
         )
     };
     let essay = with_pictures(&essay, &pictures(name));
+    let usual = USUAL_NAMES.iter().find(|(system, _)| system == name);
+    let title = usual.map_or((*name).to_owned(), |(_, usual)| format!("{name}: {usual}"));
     let mut page = format!(
-        "<!-- Generated from {folder}; see CONTRIBUTING.md. -->\n\n# {name}\n\n{essay}\n\n\
+        "<!-- Generated from {folder}; see CONTRIBUTING.md. -->\n\n# {title}\n\n{essay}\n\n\
          ## Try it\n{script}\n\n\
          ## Details\n\n\
          - Code: `{folder}`\n- Nodes by default: {nodes}\n- [Workloads](../reference/workloads.md): `{}`\n",

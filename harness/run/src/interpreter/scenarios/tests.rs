@@ -54,6 +54,7 @@ fn a_system_fails_the_scenarios_that_it_does_not_support() {
         ("not-served", "sharding", Scenario::SlowDisks(SECOND)),
         ("not-served", "raft", Scenario::EveryNodeServes),
         ("not-served", "queue", Scenario::InboundPartition),
+        ("not-served", "mesh", Scenario::ControlPlaneOutage("backend")),
         ("unanswered-request", "synod", Scenario::Outage),
         ("stuck-membership", "paxos", Scenario::ShrinkAndGrow),
         ("stuck-membership", "chord", Scenario::DeadNodeRemoval),
