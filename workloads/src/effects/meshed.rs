@@ -39,6 +39,12 @@ impl Rules {
         Rules { stable: stable.to_vec(), canary: canary.to_vec(), ..Rules::default() }
     }
 
+    fn request(&self, revision: u64) -> Invocation {
+        let Rules { stable, canary, percent, denied } = self;
+        let value = json!({"revision": revision, "stable": stable, "canary": canary, "percent": percent, "denied": denied});
+        invocation("apply", value, None)
+    }
+
     /// Moves all calls to one version if the other has no instance.
     fn routable(mut self) -> Rules {
         if self.canary.is_empty() {
@@ -75,6 +81,8 @@ impl Rules {
 #[derive(Debug)]
 enum Step {
     Apply(Rules),
+    /// Sends these rules as revision 0, like a request that was delayed for long. They must have no effect.
+    ApplyOutdated(Rules),
     /// Polls until the latest revision is applied. Calls go on meanwhile.
     AwaitRollout,
     /// Sends this many calls, from the callers in turn.
@@ -134,12 +142,7 @@ impl Meshed {
 
     fn apply(&mut self, rules: Rules) -> Invocation {
         self.revision += 1;
-        self.is_applied = false;
-        let Rules { stable, canary, percent, denied } = self.rules.insert(rules);
-        let value = json!({
-            "revision": self.revision, "stable": stable, "canary": canary, "percent": percent, "denied": denied,
-        });
-        invocation("apply", value, None)
+        self.rules.insert(rules).request(self.revision)
     }
 
     /// Completes the rules that a user has typed, with the latest rules.
@@ -175,6 +178,7 @@ impl Meshed {
             self.is_busy = op.kind == Kind::Invoke;
         }
         match (op.f.as_str(), op.kind) {
+            ("apply", Kind::Invoke) => self.is_applied = false,
             ("apply", Kind::Ok) => self.acknowledged = self.acknowledged.max(number("revision")),
             ("rollout", Kind::Ok) => {
                 self.is_applied = number("applied") >= number("revision").max(self.acknowledged);
@@ -203,7 +207,7 @@ impl Meshed {
             (only_first, FEW),
             (Rules { percent: 50, ..all.clone() }, PER_INSTANCE * 2 * all.stable.len()),
             (Rules { percent: 10, ..all.clone() }, FOR_SPLIT),
-            (Rules { percent: 50, denied: vec![cluster.callers[0]], ..all }, FEW),
+            (Rules { percent: 50, denied: vec![cluster.callers[0]], ..all.clone() }, FEW),
             (only_last, FEW),
         ];
         let test = |calls| [Step::AwaitRollout, Step::Calls(calls * cluster.callers.len())];
@@ -212,6 +216,8 @@ impl Meshed {
             self.script.push_back(Step::Apply(rules.routable()));
             self.script.extend(test(calls));
         }
+        self.script.push_back(Step::ApplyOutdated(all));
+        self.script.extend(test(FEW));
         (self.timeout, self.is_applied) = (timeout, false);
     }
 
@@ -226,7 +232,7 @@ impl Meshed {
         while match self.script.front() {
             Some(Step::AwaitRollout) => self.is_applied,
             Some(Step::Calls(calls)) => *calls == 0 || is_late(&mut self.step_began),
-            Some(Step::Apply(_)) | None => false,
+            Some(Step::Apply(_) | Step::ApplyOutdated(_)) | None => false,
         } {
             self.script.pop_front();
             self.step_began = None;
@@ -239,6 +245,7 @@ impl Meshed {
         let invocation = match self.script.pop_front() {
             None => return Next::Done,
             Some(Step::Apply(rules)) => self.apply(rules),
+            Some(Step::ApplyOutdated(rules)) => rules.request(0),
             Some(Step::AwaitRollout) if is_due && is_overdue => {
                 self.script.clear();
                 invocation("rollout", json!({"overdue": true}), None)

@@ -85,7 +85,7 @@ fn bad_rules_are_refused_and_old_rules_change_nothing() {
         ("n5", "n4", "n4 is listed twice"),
         ("n5", "n2", "n2 is not a backend"),
         ("n3", "n1", "n1 is not a frontend"),
-        (r#""revision":1"#, r#""revision":0"#, "ApplyOk"),
+        (r#""revision":1"#, r#""revision":0"#, "apply_ok"),
     ] {
         let mut mesh = ready(&[]);
         mesh.request(1, &ALL_TO_CANARY.replace(from, to));
