@@ -123,14 +123,22 @@ impl Frontend {
     fn retry(&mut self, Attempt { mut exchange, backend, is_sent }: Attempt, cx: &mut Cx<'_>) {
         let stage = if is_sent { "after" } else { "before" };
         warn!("call {} times out at {backend}, {stage} it was sent", exchange.entry.id);
+        if is_sent {
+            cx.probe(Probe::Unanswered { id: exchange.entry.id, backend });
+        }
         exchange.failed.push(backend);
         exchange.is_in_doubt |= is_sent;
         let is_safe = !exchange.is_in_doubt || exchange.idempotent || cx.has(RECEIVED_CALL_RETRIED);
         if is_safe && exchange.failed.len() < self.options.attempts {
             return self.begin(exchange, cx);
         }
-        let code = if exchange.is_in_doubt { ErrorCode::Timeout } else { ErrorCode::TemporarilyUnavailable };
-        cx.refuse(exchange.ticket, RpcError::new(code, format!("no response from {backend}")));
+        let text = format!("no response from {backend}");
+        if exchange.is_in_doubt {
+            cx.refuse(exchange.ticket, RpcError::new(ErrorCode::Timeout, text));
+        } else {
+            cx.probe(Probe::Refuse { id: exchange.entry.id });
+            cx.refuse(exchange.ticket, RpcError::unavailable(text, None));
+        }
     }
 }
 
@@ -144,6 +152,7 @@ impl Exchange {
                 RpcError::new(ErrorCode::Timeout, "no response, and the retry was refused"),
             );
         } else {
+            cx.probe(Probe::Refuse { id: self.entry.id });
             cx.reply(self.ticket, Reply::CallRefused { id: self.entry.id, refused });
         }
     }

@@ -4,12 +4,13 @@
 use std::collections::BTreeMap;
 
 use rashomon_core::Invariant;
+use rashomon_kit::remember;
 
 use super::protocol::Probe;
 use super::rules::Configuration;
 
 pub(super) fn all() -> Vec<Invariant<Probe>> {
-    vec![make_before_break(), revisions_grow(), converged()]
+    vec![make_before_break(), revisions_grow(), honest_refusals(), converged()]
 }
 
 fn make_before_break() -> Invariant<Probe> {
@@ -35,6 +36,30 @@ fn revisions_grow() -> Invariant<Probe> {
             None => Ok(()),
         }
     })
+}
+
+/// The history rarely shows such a refusal, since most clients have given up by then.
+fn honest_refusals() -> Invariant<Probe> {
+    let mut unanswered = BTreeMap::new();
+    Invariant::new(
+        "honest-refusals",
+        "no call is refused that a backend may have applied",
+        move |_, node, probe| {
+            match *probe {
+                Probe::Unanswered { id, backend } => {
+                    remember(&mut unanswered, id, || backend);
+                }
+                Probe::Refuse { id } if unanswered.contains_key(&id) => {
+                    return Err(format!(
+                        "{node} refuses call {id}, which {} may have applied",
+                        unanswered[&id]
+                    ));
+                }
+                _ => {}
+            }
+            Ok(())
+        },
+    )
 }
 
 fn converged() -> Invariant<Probe> {

@@ -40,6 +40,7 @@
 //! |---------------------|-----------------------------------------------------------|
 //! | `make-before-break` | each route of a ready sidecar leads to an instance        |
 //! | `revisions-grow`    | no sidecar returns to an earlier revision                 |
+//! | `honest-refusals`   | no call is refused that a backend may have applied        |
 //! | `converged`         | after the faults, every sidecar has the latest rules      |
 //!
 //! The [checker `effects`](../reference/checkers.md#effects) verifies the calls against the ledgers and the

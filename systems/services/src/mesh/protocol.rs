@@ -167,6 +167,10 @@ pub enum Probe {
     Configured { version: Version, configuration: Configuration, ready: bool },
     /// A frontend routes an attempt of a call by this revision. `backend` is `None` if it has no route.
     Route { id: u64, revision: u64, backend: Option<NodeId> },
+    /// A call was sent to this backend, which has not answered in time.
+    Unanswered { id: u64, backend: NodeId },
+    /// A frontend tells the client that a call had no effect.
+    Refuse { id: u64 },
     /// The status of a frontend. `configuration` is `None` unless its sidecar is ready.
     Frontend { configuration: Option<Configuration>, calls: usize },
     /// The status of a backend.

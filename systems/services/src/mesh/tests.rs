@@ -1,6 +1,8 @@
 //! Tests of rollouts, restarts, retries and malformed rules. n1 is the control plane, n2 and n3 are the
 //! frontends, n4 is the stable backend and n5 the canary.
 
+use std::cell::Cell;
+
 use rashomon_core::NodeId;
 use rashomon_kit::testing::{Scenario, not_recovered, violated};
 use serde_json::json;
@@ -75,6 +77,33 @@ fn a_restarted_sidecar_ignores_the_updates_of_its_former_stream() {
     assert_eq!(mesh.state(5)["ready"], false);
     mesh.deliver_all();
     assert_eq!(mesh.state(5)["ready"], true);
+}
+
+#[test]
+fn a_call_that_was_sent_is_retried_only_if_it_is_idempotent_and_is_never_refused() {
+    for (idempotent, expected) in [(false, "4"), (true, "444")] {
+        let mut mesh = ready(&[]);
+        mesh.request(2, &CALL.replacen('{', &format!(r#"{{"idempotent":{idempotent},"#), 1));
+        // Only the first attempt completes its handshake.
+        for hops in [2, 0, 0] {
+            let attempt = Cell::new(None);
+            mesh.drop_messages(|_, _, message| {
+                if let Message::Connect { attempt: id } = message {
+                    attempt.set(Some(*id));
+                }
+                hops == 0
+            });
+            (0..hops).for_each(|_| assert!(mesh.deliver_one(|_, _, _| true)));
+            attempt.get().into_iter().for_each(|id| mesh.fire(2, Timer::Attempt(id)));
+        }
+        let transcript = mesh.transcript(&[]);
+        assert!(
+            routed(&transcript) == expected && transcript.contains("no response from n4 (0)"),
+            "{transcript}"
+        );
+    }
+    let probes = [(0, 2, Probe::Unanswered { id: 1, backend: NodeId(4) }), (1, 2, Probe::Refuse { id: 1 })];
+    assert_eq!(violated(invariants::all(), &probes), ["honest-refusals"]);
 }
 
 #[test]
