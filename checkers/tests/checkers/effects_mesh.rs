@@ -1,5 +1,5 @@
-//! Hand-written histories of a service mesh for `effects`: for each anomaly one that has it, and a similar one
-//! that does not. The callers are `x` and `y`, the stable instances `a` and `b`, and the canary is `c`.
+//! Hand-written histories of a service mesh for `effects`: for each anomaly one that has it, and a similar
+//! one that does not. The callers are `x` and `y`, the stable instances `a` and `b`, and the canary is `c`.
 
 use serde_json::{Value, json};
 

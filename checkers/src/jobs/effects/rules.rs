@@ -1,8 +1,8 @@
 //! Checks that the calls through a service mesh follow its rules.
 //!
-//! Each `apply` is a numbered *revision* of all rules. A call may follow any revision that was sent before the
-//! call ended, but none older than the latest that a `rollout` had reported as applied when the call began.
-//! Its route and its authorization may follow different revisions, since different sidecars decide them.
+//! Each `apply` is a numbered *revision* of all rules. A call may follow any revision that was sent before
+//! the call ended, but none older than the latest that a `rollout` had reported as applied when the call
+//! began. Its route and its authorization may follow different revisions, since two sidecars decide them.
 
 use std::collections::BTreeMap;
 
@@ -285,12 +285,12 @@ impl Recorded {
         Ok(compared)
     }
 
-    /// Checks the caller and the backend of each call that a backend has answered or applied. Returns how many
-    /// answered calls were compared with rules.
+    /// Checks the caller and the backend of each call that a backend has answered or applied. Returns how
+    /// many answered calls were compared with rules.
     fn check_passed_calls(&self, findings: &mut Findings, budget: &Budget<'_>) -> Result<usize, Undecided> {
         let answers =
             self.calls.list.iter().filter_map(|call| Some((call, call.steps[0].backend, call.acknowledged?)));
-        // A retry or a lost reply leaves an entry that no answer names. The call is over when a read shows it.
+        // A retry or a lost reply leaves an entry that no answer names. It was applied before its read ended.
         let other_entries = self.ledgers.entries().filter_map(|(place, entry)| {
             let call = self.calls.get(entry.id)?;
             let is_answer = call.acknowledged.is_some() && call.steps[0].backend == place.backend;

@@ -50,7 +50,7 @@ impl Node<MeshProtocol> for Backend {
                 self.connections.truncate(MAX_CONNECTIONS);
                 cx.send(from, Message::Accept { attempt, connection });
             }
-            Message::Request { attempt, connection, entry } => {
+            Message::Request { entry, attempt, connection } => {
                 // The call uses up its connection, so a copy of the message is dropped.
                 let Some(position) = self.connections.iter().position(|open| *open == connection) else {
                     return;

@@ -82,7 +82,7 @@ impl ControlPlane {
         let mut remaining = self.updates(sidecar, cx).into_iter().skip(step);
         let update = remaining.next()?;
         let (version, is_last) = (Version { revision, step }, remaining.next().is_none());
-        Some(Message::Push { stream: stream.id, version, update, is_last })
+        Some(Message::Push { update, version, is_last, stream: stream.id })
     }
 
     /// Sends a sidecar its next update. Returns false if it lacks none.
@@ -142,12 +142,12 @@ impl Node<MeshProtocol> for ControlPlane {
     fn on_message(&mut self, sidecar: NodeId, message: Message, cx: &mut Cx<'_>) {
         match message {
             Message::Subscribe { stream } => self.subscribe(sidecar, stream, cx),
-            Message::Ack { stream, version } => {
+            Message::Ack { version, stream } => {
                 if self.acknowledge(sidecar, stream, version, cx) == Some(true) {
                     self.push(sidecar, cx);
                 }
             }
-            Message::Ping { stream, version } => {
+            Message::Ping { version, stream } => {
                 // Without an answer, the sidecar opens a new stream.
                 let Some(is_new) = self.acknowledge(sidecar, stream, version, cx) else { return };
                 // If the version is not new, its successor was sent before, and may have been lost.

@@ -110,7 +110,7 @@ impl Frontend {
     fn send(&mut self, attempt: u64, connection: u64, cx: &mut Cx<'_>) {
         let Some(open) = self.attempts.get_mut(&attempt).filter(|open| !open.is_sent) else { return };
         open.is_sent = true;
-        cx.send(open.backend, Message::Request { attempt, connection, entry: open.exchange.entry });
+        cx.send(open.backend, Message::Request { entry: open.exchange.entry, attempt, connection });
         cx.set_timer(Timer::Attempt(attempt), self.options.timeout);
     }
 

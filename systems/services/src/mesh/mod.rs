@@ -27,8 +27,8 @@
 //!
 //! A revision is *applied* once every sidecar has acknowledged its last update.
 //!
-//! A sidecar is not *ready* before it has one whole revision. It sends its version in regular pings, so a lost
-//! update is sent again. If the pings get no answer, it opens a new stream, and keeps its configuration
+//! A sidecar is not *ready* before it has one whole revision. It sends its version in regular pings, so a
+//! lost update is sent again. If the pings get no answer, it opens a new stream, and keeps its configuration
 //! meanwhile. `sidecar.rs`
 //!
 //! A call passes both sidecars. As in [the load balancer](crate::load_balancer), it is retried only if it is

@@ -71,11 +71,11 @@ pub enum Message {
     /// Opens a stream. Its id is random, so that a sidecar never accepts a delayed update of an older stream.
     Subscribe { stream: u64 },
     /// An update. The last one of its revision completes the configuration.
-    Push { stream: u64, version: Version, update: Update, is_last: bool },
+    Push { update: Update, version: Version, is_last: bool, stream: u64 },
     /// The sidecar has accepted this update.
-    Ack { stream: u64, version: Version },
+    Ack { version: Version, stream: u64 },
     /// Asks whether the stream is still open, and repeats the last acknowledgement.
-    Ping { stream: u64, version: Version },
+    Ping { version: Version, stream: u64 },
     /// The stream is open, and the sidecar lacks no update.
     Pong { stream: u64 },
 
@@ -84,7 +84,7 @@ pub enum Message {
     /// Completes the handshake. The backend chooses a random id for the connection, which carries one call.
     Accept { attempt: u64, connection: u64 },
     /// A call.
-    Request { attempt: u64, connection: u64, entry: Entry },
+    Request { entry: Entry, attempt: u64, connection: u64 },
     /// The backend has applied the call.
     Response { attempt: u64 },
     /// The backend's sidecar has denied the caller, and has not passed the call on.

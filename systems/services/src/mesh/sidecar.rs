@@ -62,7 +62,7 @@ impl Sidecar {
         self.unanswered = self.unanswered.saturating_add(1);
         let stream = self.stream;
         let message = match self.version {
-            Some(version) => Message::Ping { stream, version },
+            Some(version) => Message::Ping { version, stream },
             None => Message::Subscribe { stream },
         };
         cx.send(self.control_plane, message);
@@ -76,7 +76,7 @@ impl Sidecar {
             return false;
         }
         self.unanswered = 0;
-        let Message::Push { version, update, is_last, .. } = message else { return false };
+        let Message::Push { update, version, is_last, .. } = message else { return false };
         if Some(version) <= self.version {
             return false;
         }
@@ -91,7 +91,7 @@ impl Sidecar {
             configuration: self.configuration.clone(),
             ready: self.is_ready,
         });
-        cx.send(self.control_plane, Message::Ack { stream, version });
+        cx.send(self.control_plane, Message::Ack { version, stream });
         true
     }
 
