@@ -4,7 +4,7 @@
 use rashomon_checkers::recovery::{Tally, has_too_many_errors};
 use rashomon_core::{Cause, FaultKind, NodeId, Problem, Time, Validity, Verdict};
 use rashomon_results::services::Observed;
-use rashomon_results::{Coverage, Ended, Note, NoteKind, Totals};
+use rashomon_results::{Coverage, Ended, Note, NoteKind, Overlap, Totals};
 
 use super::{InjectedFault, Rules, Work};
 use crate::Record;
@@ -15,9 +15,6 @@ const MIN_EXECUTED: u64 = 20;
 /// time.
 const MIN_SERVED: u64 = 10;
 const FEW_OPERATIONS: u64 = 20;
-/// With fewer requests that overlapped on a key, a run would miss a race that one overlap in ten exposes more
-/// than a tenth of the time.
-const FEW_OVERLAPS: u64 = 20;
 
 /// Marks the faults that could have no effect, and returns a problem for each way in which too little
 /// happened.
@@ -100,7 +97,7 @@ fn report_stale_answers(record: &Record) -> Option<Problem> {
 
 /// Says if hardly any requests had the chance to race. The run is not vacuous, since it still tests much else.
 fn note_few_races(record: &mut Record) {
-    if record.totals.overlap.is_none_or(|overlap| overlap.overlapping >= FEW_OVERLAPS) {
+    if !record.totals.overlap.is_some_and(Overlap::is_too_rare) {
         return;
     }
     let text = "hardly any requests overlapped, so this run shows little about races. Raise the \

@@ -34,12 +34,19 @@ impl Overlap {
         format!("{} of the requests overlapped another on the same key", self.share())
     }
 
-    /// The share as a percentage. Below 1%, it is a count, so that a few are not rounded to none.
+    /// Whether the run shows little about races. With fewer than 20 overlaps, it would miss a race that one
+    /// overlap in ten exposes more than a tenth of the time.
+    pub fn is_too_rare(self) -> bool {
+        self.overlapping < 20
+    }
+
+    /// The share as a percentage, or the count if that says more.
     pub(crate) fn share(self) -> String {
-        match self.overlapping * 100 / self.answered.max(1) {
-            0 if self.overlapping == 0 => "none".to_owned(),
-            0 => describe::count(self.overlapping),
-            percent => format!("{percent}%"),
+        let percent = self.overlapping * 100 / self.answered.max(1);
+        match self.overlapping {
+            0 => "none".to_owned(),
+            count if percent == 0 || self.is_too_rare() => describe::count(count),
+            _ => format!("{percent}%"),
         }
     }
 }
