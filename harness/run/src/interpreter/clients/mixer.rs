@@ -32,6 +32,15 @@ const MAX_UNPACED: u64 = 200_000;
 /// An answer is quick if it takes less than the timeout divided by this number.
 const QUICK: u32 = 4;
 
+/// What a run is doing, as far as that limits its mix.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Situation {
+    /// It needs the usual mix, for the baseline, a recovery or its final checks.
+    Measuring,
+    UnderFault,
+    Healthy,
+}
+
 pub(crate) struct Mixer<'a> {
     plan: &'a Plan,
     /// The options that a round may change.
@@ -39,6 +48,7 @@ pub(crate) struct Mixer<'a> {
     rng: Rng,
     /// When the times of the plan began to count. `None` before that, and if the mix never changes.
     start: Option<Time>,
+    situation: Situation,
     round: Round,
     /// The position of the next round in [`ROUNDS`].
     next_round: usize,
@@ -68,6 +78,7 @@ impl<'a> Mixer<'a> {
             options: plan.varied_options(),
             rng: plan.seed.split("mixes").rng(),
             start: None,
+            situation: Situation::Measuring,
             round: Round::default(),
             next_round: 0,
             current: Mix::default(),
@@ -89,14 +100,21 @@ impl<'a> Mixer<'a> {
         !self.current.is_empty()
     }
 
-    /// Chooses the mix from `now` on, which is the usual one unless the run `may_vary` it. Returns all its
-    /// values if it has changed.
-    pub(super) fn update(&mut self, now: Time, may_vary: bool) -> Option<Mix> {
+    /// Chooses the mix from `now` on. Returns all its values if it has changed.
+    pub(super) fn update(&mut self, now: Time, situation: Situation) -> Option<Mix> {
         let start = self.start?;
-        if may_vary && now >= self.round.until {
+        self.situation = situation;
+        if situation != Situation::Measuring && now >= self.round.until {
             self.round = self.begin_round(start, now);
         }
-        let mix = if may_vary { self.round.mix } else { Mix::default() };
+        let mix = match (situation, self.round.mix) {
+            (Situation::Measuring, _) => Mix::default(),
+            // A short fault could pass unnoticed between two bursts.
+            (Situation::UnderFault, mix) if mix.arrivals() == Arrivals::Bursts => {
+                mix.without(MixOption::Arrivals)
+            }
+            (Situation::UnderFault | Situation::Healthy, mix) => mix,
+        };
         if mix == self.current {
             return None;
         }
@@ -153,7 +171,7 @@ impl<'a> Mixer<'a> {
     }
 
     /// Adapts the load to the result of a request of the workload.
-    pub(crate) fn observe(&mut self, completed: &Completed, is_under_fault: bool) {
+    pub(crate) fn observe(&mut self, completed: &Completed) {
         if !completed.open.is_varied {
             return;
         }
@@ -167,7 +185,7 @@ impl<'a> Mixer<'a> {
             self.round.requests += 1;
             self.unpaced_requests += 1;
         }
-        if has_failed && !is_under_fault {
+        if has_failed && self.situation == Situation::Healthy {
             self.round.mix = Mix::default();
         } else if self.round.mix.arrivals() == Arrivals::Unpaced
             && (has_failed || self.round.requests >= MAX_UNPACED_IN_ROUND)

@@ -22,6 +22,7 @@ use super::TICK;
 use backoff::Backoff;
 pub(crate) use completion::{Completed, decode_values, op};
 use mixer::Mixer;
+pub(crate) use mixer::Situation;
 use pool::ClientPool;
 pub(crate) use requests::Request;
 
@@ -163,9 +164,9 @@ impl<'a> Clients<'a> {
         })
     }
 
-    /// Changes to the mix that is due. That is the usual one, unless the run `may_vary` it.
-    pub(crate) fn update_mix(&mut self, now: Time, may_vary: bool) {
-        if let Some(mix) = self.mixer.update(now, may_vary && !self.is_exhausted) {
+    /// Changes to the mix that is due.
+    pub(crate) fn update_mix(&mut self, now: Time, situation: Situation) {
+        if let Some(mix) = self.mixer.update(now, situation) {
             self.workload_mut().set_mix(mix);
             self.generator.set_arrivals(mix.arrivals());
         }

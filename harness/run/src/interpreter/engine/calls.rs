@@ -171,7 +171,7 @@ impl Interpreter<'_> {
         if let Some(overlap) = &mut self.reporter.record.totals.overlap {
             self.clients.count_overlap(completed, overlap);
         }
-        self.clients.mixer.observe(completed, self.faults.quiet_since().is_none());
+        self.clients.mixer.observe(completed);
         if self.policy.is_by_hand {
             self.clients.adopt_key(completed);
         }

@@ -16,7 +16,7 @@ use rashomon_verdict::{DeadlineKind, Failure, Incident, RECOVERY_CHECK, Symptom}
 
 use super::Interpreter;
 use crate::interpreter::capabilities::start_health_checks;
-use crate::interpreter::clients::Request;
+use crate::interpreter::clients::{Request, Situation};
 use crate::interpreter::policy::Insight;
 use crate::interpreter::{Completed, Fallible, Halt, Step, TICK, Watcher};
 use crate::progress::{Event, NodeStates};
@@ -83,8 +83,7 @@ impl Interpreter<'_> {
         if let Some(meter) = &mut self.measurement.meter {
             meter.returns.poll(self.world, &self.faults.roles, &self.baseline, &mut self.clients.pool);
         }
-        self.clients
-            .update_mix(self.world.now(), self.recovery.allows_other_mix(self.world.now(), &self.baseline));
+        self.update_mix();
         let mut wake = end.min(now + if self.recovery.holds_clients() { TICK / 5 } else { TICK });
         while !self.clients.pool.free().is_empty() && !self.recovery.holds_clients() {
             match self.next_invocation() {
@@ -105,6 +104,16 @@ impl Interpreter<'_> {
         let wake = self.faults.next_due().map_or(wake, |due| wake.min(due));
         self.handle_events(wake, watcher)?;
         Ok(ControlFlow::Continue(()))
+    }
+
+    fn update_mix(&mut self) {
+        let now = self.world.now();
+        let situation = match self.faults.quiet_since() {
+            _ if !self.recovery.allows_other_mix(now, &self.baseline) => Situation::Measuring,
+            None => Situation::UnderFault,
+            Some(_) => Situation::Healthy,
+        };
+        self.clients.update_mix(now, situation);
     }
 
     /// Asks the workload what a free client does next.

@@ -17,7 +17,7 @@ use rashomon_verdict::{CheckResult, DeadlineKind, Failure, Incident, OtherCause,
 use super::Interpreter;
 use crate::interpreter::capabilities::{delivered, scale_timeouts, silent_connections};
 use crate::interpreter::clients::backoff::Backoff;
-use crate::interpreter::clients::mean_interval;
+use crate::interpreter::clients::{Situation, mean_interval};
 use crate::interpreter::faults::breakpoints::seen_instead_of;
 use crate::interpreter::observation::invariants::Invariants;
 use crate::interpreter::policy::Insight;
@@ -156,7 +156,7 @@ impl Interpreter<'_> {
             (None, Some(usage)) => self.run_measured(start, usage),
             (None, None) => self.run_to_time_limit(),
         };
-        self.clients.update_mix(self.world.now(), false);
+        self.clients.update_mix(self.world.now(), Situation::Measuring);
         self.reporter.record.mixes = self.clients.mixer.finish();
         if self.record().write_operations.is_empty() {
             self.reporter.record.totals.overlap = None;

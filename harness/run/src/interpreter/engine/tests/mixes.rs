@@ -127,3 +127,22 @@ fn recorded_mixes_come_at_their_times() {
     let seconds = [span.from, span.until].map(|time| time.since(verdict.totals.start).as_secs());
     assert_eq!((seconds, &*span.mix.to_string()), ([3, 4], "arrivals=unpaced reads=90%"));
 }
+
+#[test]
+fn a_short_fault_does_not_fall_between_two_bursts() {
+    let steps = (0..10).map(
+        |step| json!({"at": format!("{}ms", 3_000 + step * 4_030), "for": "100ms", "do": {"fault": "pause"}}),
+    );
+    let script = json!(steps.collect::<Vec<_>>());
+    let seen = Rc::new(RefCell::new(BTreeMap::new()));
+    let firsts = Rc::clone(&seen);
+    let plan = format!(r#""time-limit":"45s","rate":50,"nemesis":{{"script":{script}}}"#);
+    let (verdict, _) = run(&plan, move |arrival| {
+        firsts.borrow_mut().entry(arrival.faults).or_insert(arrival.now);
+        fast(arrival)
+    });
+    assert_eq!(verdict.recoveries.len(), 10);
+    for (number, recovery) in (1..).zip(&verdict.recoveries) {
+        assert!(seen.borrow()[&number] < recovery.healed, "fault {number} saw no request");
+    }
+}
