@@ -45,7 +45,7 @@ fn a_denied_caller_is_refused_and_its_call_has_no_effect() {
     let rules = || applied(1, 0, &["x"]);
     assert_eq!(found(&[rules(), refused("x", "denied"), served("y", "a")]), "valid");
     let verdict = check("effects", &text(&[rules(), served("x", "a")]));
-    let because = "call 1 of x reached a, against the applied revision 1 and any later one";
+    let because = "call 1 of x reached a; neither the applied revision 1 nor a later one allows that";
     assert_anomaly(&verdict, "unauthorized", &[0, 1, 2, 3, 4, 5], because);
 
     assert_eq!(found(&[rules(), call(1, "x", "info", &Value::Null), read("a", &[1])]), "unauthorized");

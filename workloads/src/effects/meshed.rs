@@ -17,11 +17,11 @@ const PAUSE: Duration = Duration::from_millis(40);
 const LONGEST_HOLD: Duration = Duration::from_millis(1500);
 /// How long the operator waits for a revision to be applied, before the next one replaces it.
 const ROLLOUT_TIMEOUT: Duration = Duration::from_secs(3);
-/// How many closing calls of each caller test the rules that forbid something.
+/// How many closing calls each caller sends to test that a caller is denied, or that an instance gets no call.
 const FEW: usize = 10;
-/// How many closing calls an instance is expected to get, so that getting none is no chance.
+/// How many closing calls an instance is expected to get, so that it does not get none by chance.
 const PER_INSTANCE: usize = 26;
-/// How many closing calls of each caller tell a share of 10% from one of 50%.
+/// How many closing calls of each caller are needed to distinguish a share of 10% from one of 50%.
 const FOR_SPLIT: usize = 80;
 
 #[derive(Clone, Debug, Default)]

@@ -206,7 +206,11 @@ impl InEffect<'_> {
     ) {
         if !self.revisions().any(allows) {
             report(findings, name, &[&self.evidence, ops].concat(), || {
-                format!("{}, against the applied revision {} and any later one", what(), self.applied)
+                format!(
+                    "{}; neither the applied revision {} nor a later one allows that",
+                    what(),
+                    self.applied
+                )
             });
         }
     }

@@ -38,7 +38,7 @@ fn revisions_grow() -> Invariant<Probe> {
     })
 }
 
-/// The history rarely shows such a refusal, since most clients have given up by then.
+/// The history rarely shows a wrong refusal, since the client has usually timed out before it arrives.
 fn honest_refusals() -> Invariant<Probe> {
     let mut unanswered = BTreeMap::new();
     Invariant::new(

@@ -132,7 +132,7 @@ pub enum Request {
 pub enum Refusal {
     /// The rules deny the caller.
     Denied,
-    /// The caller's sidecar knows no instance for the call. A correct mesh never answers so.
+    /// The caller's sidecar knows no instance for the call. A correct mesh never sends this.
     NoRoute,
 }
 
@@ -169,7 +169,7 @@ pub enum Probe {
     Route { id: u64, revision: u64, backend: Option<NodeId> },
     /// A call was sent to this backend, which has not answered in time.
     Unanswered { id: u64, backend: NodeId },
-    /// A frontend tells the client that a call had no effect.
+    /// A frontend replies that a call had no effect.
     Refuse { id: u64 },
     /// The status of a frontend. `configuration` is `None` unless its sidecar is ready.
     Frontend { configuration: Option<Configuration>, calls: usize },
