@@ -124,6 +124,12 @@ pub trait Workload: Generator<Invocation> {
         false
     }
 
+    /// Whether a client may send an operation again after a refusal. Return false if a refusal can itself be
+    /// a violation, which a retry would hide.
+    fn may_retry(&self, _invocation: &Invocation) -> bool {
+        true
+    }
+
     /// Begins the *closing phase*, or returns false if the workload has none. All faults are healed, and the
     /// system has settled.
     ///

@@ -173,10 +173,11 @@ impl Effects {
     pub const MESH: WorkloadInfo = WorkloadInfo {
         name: "mesh-effects",
         summary: "send calls through a service mesh, change its rules, and read the ledgers",
-        notes: "This workload extends `effects`. The node that gets a `call` is its caller. `apply` replaces \
-                all rules, unless a later `revision` is stored. It lists the instances of two versions, the \
-                canary's `percent` of the calls, and the denied callers. `rollout` returns the stored \
-                revision, and the latest that every sidecar has; either may be 0 for none.\n\n\
+        notes: "This workload extends `effects`. The node that gets a `call` is its caller. Clients never \
+                retry a call, so even a short refusal counts. `apply` replaces all rules, unless this \
+                `revision` or a later one is stored. It lists the instances of two versions, the canary's \
+                `percent` of the calls, and the denied callers. `rollout` returns the stored revision, and \
+                the latest that every sidecar has; either may be 0 for none.\n\n\
                 If the mesh does not pass a call on, the reply has `refused` instead of `backend`: \
                 `denied` or `no-route`.",
         ops: &["call", "apply", "rollout", "ledger"],
@@ -321,6 +322,12 @@ impl Workload for Effects {
             || matches!(self.calls, Calls::Balanced(_)) && invocation.value["closing"] == true
             // The rules of a mesh depend on the caller, which must be known even without a reply.
             || matches!(self.calls, Calls::Meshed(_)) && invocation.f == "call"
+    }
+
+    /// In a mesh, only the sidecar retries. A client that retried too would hide calls that fail while the
+    /// rules change.
+    fn may_retry(&self, invocation: &Invocation) -> bool {
+        !(matches!(self.calls, Calls::Meshed(_)) && invocation.f == "call")
     }
 
     fn close(&mut self, timeout: Duration) -> bool {

@@ -79,6 +79,10 @@ impl Workload for ScheduledClients {
         self.inner.is_pinned(invocation)
     }
 
+    fn may_retry(&self, invocation: &Invocation) -> bool {
+        self.inner.may_retry(invocation)
+    }
+
     /// None: the schedule contains the final reads of the original run.
     fn final_reads(&self) -> Vec<Invocation> {
         Vec::new()

@@ -3,6 +3,7 @@
 mod evidence;
 mod gossip;
 mod mutants;
+mod retries;
 mod store;
 
 use std::sync::Once;

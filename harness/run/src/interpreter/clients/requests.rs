@@ -60,7 +60,8 @@ impl Clients<'_> {
             size.encode(&mut body);
         }
         // The workload `recovery` counts failed requests, and a retry at another node would hide them.
-        let fallback = if self.plan.is_unchecked() { Fallback::Never } else { fallback };
+        let may_retry = !self.plan.is_unchecked() && self.workload().may_retry(&invocation);
+        let fallback = if may_retry { fallback } else { Fallback::Never };
         let open = Open {
             thread,
             is_write: self.workload().is_write(&invocation),
