@@ -17,7 +17,7 @@ const PAUSE: Duration = Duration::from_millis(40);
 const LONGEST_HOLD: Duration = Duration::from_millis(1500);
 /// How long the operator waits for a revision to be applied, before the next one replaces it.
 const ROLLOUT_TIMEOUT: Duration = Duration::from_secs(3);
-/// How many closing calls each caller sends to test that a caller is denied, or that an instance gets no call.
+/// How many closing calls each caller sends to test a denied caller, or an instance without traffic.
 const FEW: usize = 10;
 /// How many closing calls an instance is expected to get, so that it does not get none by chance.
 const PER_INSTANCE: usize = 26;
