@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use rand::RngExt;
-use rashomon_core::generator::MixOption::{ReadOnly, ReadOnlyLength, TransactionLength};
+use rashomon_core::generator::MixOption::{self, ReadOnly, ReadOnlyLength, TransactionLength};
 use rashomon_core::generator::{Generator, GeneratorContext, Invocation, Keys, Next, WorkloadOption};
 use rashomon_core::rpc::Body;
 use rashomon_core::{Kind, Op, Rng, Value};
@@ -35,20 +35,20 @@ pub struct Transactions {
     typed: BTreeSet<(u64, i64)>,
 }
 
-/// Each step of a transaction counts as an operation in the life of its key.
+/// Each step of a transaction counts as an operation in the life of its key. Most cycles need two keys, and
+/// a few transactions that meet on both.
 const OPTIONS: &[WorkloadOption] = &{
-    let [arrivals, reads, keys, skew, lifetime, length] =
-        options::with_lifetime(Reads.of(50, (10, 80)), 5, 100);
+    let [arrivals, reads, _, skew, lifetime, length] = options::with_lifetime(Reads.of(50, (10, 80)), 5, 100);
     [
         arrivals,
         reads,
-        keys,
+        MixOption::Keys.of(5, (2, 6)),
         skew,
         lifetime,
         length,
         TransactionLength.of(4, (1, 8)),
         ReadOnly.of(0, (0, 70)),
-        ReadOnlyLength.of(4, (4, 8)),
+        ReadOnlyLength.of(4, (4, 6)),
     ]
 };
 
@@ -139,9 +139,10 @@ impl Generator<Invocation> for Transactions {
             return Next::Do(context.thread(), transaction(keys.iter().map(|key| read(key)).collect()));
         }
         let length = context.rng.random_range(1..=self.max_length());
-        let micro_ops = (0..length).map(|_| {
+        let must_write = (read_only > 0).then(|| context.rng.random_range(0..length));
+        let micro_ops = (0..length).map(|step| {
             let key = self.keys.draw(context.rng);
-            if self.keys.choose(context.rng).is_read() {
+            if self.keys.choose(context.rng).is_read() && must_write != Some(step) {
                 return read(&match &mut self.guard {
                     Some(guard) => guard.key_to_read(key, &self.keys, context.rng),
                     None => key,
@@ -322,7 +323,7 @@ mod tests {
     #[test]
     fn a_mix_can_have_short_writes_and_long_reads() {
         let mut workload = Transactions::new("append");
-        let mix = json!({"read-only": "60%", "transaction-length": 1, "reads": "5%", "keys": 4});
+        let mix = json!({"read-only": "60%", "transaction-length": 1, "keys": 4});
         workload.set_mix(serde_json::from_value(mix).unwrap());
         let all = drawn(&mut workload, 1000);
         let (long, short): (Vec<_>, Vec<_>) = all.iter().partition(|one| micro_ops(&one.value).len() > 1);
@@ -331,7 +332,7 @@ mod tests {
             let keys: BTreeSet<_> = micro_ops(&one.value).iter().map(|step| step[1].as_u64()).collect();
             assert!(workload.request(one).read_only && keys.len() == 4, "{one:?}");
         }
-        assert!(short.iter().filter(|one| workload.request(one).read_only).count() < 50);
+        assert!(short.iter().all(|one| !workload.request(one).read_only));
     }
 
     #[test]

@@ -81,7 +81,9 @@ impl MixOption {
             MixOption::KeyLifetime => "the number of operations after which a new key replaces an old one",
             MixOption::KeyLength => "the least number of digits in the name of a key",
             MixOption::TransactionLength => "the most steps in a transaction",
-            MixOption::ReadOnly => "the share of transactions that only read, each key once",
+            MixOption::ReadOnly => {
+                "if above 0, the share of transactions that only read; all others then write"
+            }
             MixOption::ReadOnlyLength => "how many keys those transactions read",
         }
     }
@@ -170,10 +172,10 @@ impl WorkloadOption {
     /// A random value. Bugs gather at the ends of a range, so those are likeliest.
     fn draw(self, rng: &mut Rng) -> u64 {
         let (lowest, highest) = self.range;
-        match rng.random_range(0..6_u8) {
-            0 | 1 => lowest,
-            2 | 3 => highest,
-            4 => self.default,
+        match rng.random_range(0..10_u8) {
+            0..4 => lowest,
+            4..8 => highest,
+            8 => self.default,
             _ => rng.random_range(lowest..=highest),
         }
     }

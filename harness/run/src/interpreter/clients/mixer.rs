@@ -23,8 +23,8 @@ use super::Completed;
 const ROUND: Duration = Duration::from_secs(2);
 /// The arrivals of the rounds, in turn. `None` is a round with the usual mix. A round whose arrivals the plan
 /// does not allow is left out.
-const ROUNDS: [Option<Arrivals>; 4] =
-    [Some(Arrivals::Bursts), Some(Arrivals::Unpaced), None, Some(Arrivals::Unpaced)];
+const ROUNDS: [Option<Arrivals>; 5] =
+    [Some(Arrivals::Bursts), Some(Arrivals::Unpaced), Some(Arrivals::Unpaced), None, Some(Arrivals::Unpaced)];
 /// The most requests that ignore the rate, in one round and in a run. That bounds the history and the data of
 /// a fast program.
 const MAX_UNPACED_IN_ROUND: u64 = 8_000;

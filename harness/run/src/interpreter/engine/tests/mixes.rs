@@ -67,7 +67,7 @@ fn the_requests_of_a_fast_server_race_only_with_mixes() {
     let (varied, times) = run(NO_FAULTS, fast);
     assert!(has(&varied, Arrivals::Bursts) && has(&varied, Arrivals::Unpaced), "{:?}", varied.mixes);
     assert!(varied.totals.overlap.unwrap().overlapping > 5_000 && !warns_of_few_races(&varied));
-    assert!(times.len() < 3 * 8_000 + 12 * 500 + 2_000, "{} requests", times.len());
+    assert!(times.len() < 4 * 8_000 + 12 * 500 + 2_000, "{} requests", times.len());
 
     let (even, _) = run(&format!(r#"{NO_FAULTS},"mixes":{{"recorded":[]}}"#), fast);
     assert!(even.mixes.is_empty() && even.status == Status::Valid && warns_of_few_races(&even));
