@@ -225,6 +225,10 @@ impl Workload for AckQueue {
         }
         Ok(())
     }
+
+    fn has_state(&self, thread: usize) -> bool {
+        self.acks.contains_key(&thread)
+    }
 }
 
 #[cfg(test)]

@@ -275,6 +275,10 @@ impl Workload for ConsumerGroup {
         };
         Ok(())
     }
+
+    fn has_state(&self, _thread: usize) -> bool {
+        true
+    }
 }
 
 #[cfg(test)]

@@ -255,6 +255,10 @@ impl Workload for Election {
             self.sessions.session(thread).ok_or("this client has no session; `connect` first")?;
         Ok(())
     }
+
+    fn has_state(&self, _thread: usize) -> bool {
+        true
+    }
 }
 
 #[cfg(test)]

@@ -360,6 +360,10 @@ impl Workload for Kafka {
         };
         Ok(())
     }
+
+    fn has_state(&self, _thread: usize) -> bool {
+        true
+    }
 }
 
 #[cfg(test)]

@@ -279,6 +279,10 @@ impl Workload for Mutex {
         }
         Ok(())
     }
+
+    fn has_state(&self, thread: usize) -> bool {
+        self.held.contains_key(&thread)
+    }
 }
 
 #[cfg(test)]

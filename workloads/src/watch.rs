@@ -179,6 +179,10 @@ impl Workload for Watch {
         }
         Ok(())
     }
+
+    fn has_state(&self, _thread: usize) -> bool {
+        true
+    }
 }
 
 #[cfg(test)]

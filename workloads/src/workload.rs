@@ -193,6 +193,13 @@ pub trait Workload: Generator<Invocation> {
         }
     }
 
+    /// Whether a client has state that its next requests need, such as a lock. Otherwise the run may let it
+    /// pause for long, and may give its connection to another client.
+    #[doc(hidden)]
+    fn has_state(&self, _thread: usize) -> bool {
+        false
+    }
+
     /// Whether two operations use the same key. Operations without keys all use the same object.
     #[doc(hidden)]
     fn shares_key(&self, one: &Invocation, other: &Invocation) -> bool {

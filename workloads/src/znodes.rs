@@ -337,6 +337,10 @@ impl Workload for Znodes {
         typed["client"] = client.known();
         Ok(())
     }
+
+    fn has_state(&self, _thread: usize) -> bool {
+        true
+    }
 }
 
 #[cfg(test)]

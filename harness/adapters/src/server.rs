@@ -54,8 +54,8 @@ pub(crate) trait Protocol: Debug + Send + Sync {
     /// Whether servers of this protocol are assumed to keep connections open.
     const KEEP_ALIVE: KeepAlive = KeepAlive::Supported;
 
-    /// Whether a request can leave state in its connection, such as a lock or a temporary table.
-    const HAS_STATE: bool = false;
+    /// Whether a lock can belong to a connection, as an advisory lock of PostgreSQL does.
+    const HAS_LOCKS: bool = false;
 
     /// Prepares a new connection.
     fn connection(&self, stream: TcpStream) -> Self::Connection;
@@ -99,8 +99,8 @@ pub(crate) trait Connection: Debug + Send {
 
 /// The endpoint of a node that speaks the protocol `P`.
 ///
-/// Each client has its own connection if connections [have state](Protocol::HAS_STATE). Otherwise all clients
-/// share a pool.
+/// All clients share a pool of connections, since a server may allow only a few. A client that takes locks
+/// has its own connection, if those [may belong to it](Protocol::HAS_LOCKS).
 #[derive(Debug)]
 pub(crate) struct Server<P: Protocol> {
     address: Address,
@@ -148,7 +148,9 @@ impl<P: Protocol> Server<P> {
 
     async fn attempt(&self, socket: NewSocket<'_>, request: &Body, time_left: TimeLeft<'_>) -> Attempt {
         let generation = self.idle().generation;
-        let owner = request.get("session").and_then(Value::as_u64).filter(|_| P::HAS_STATE);
+        let is_about_lock =
+            matches!(request.get("type").and_then(Value::as_str), Some("acquire" | "release"));
+        let owner = request.get("session").and_then(Value::as_u64).filter(|_| P::HAS_LOCKS && is_about_lock);
         let idle = self.take_idle(owner, time_left).await;
         let is_reused = idle.is_some();
         let connection = match idle {

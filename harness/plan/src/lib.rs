@@ -526,7 +526,7 @@ impl Plan {
             isolation,
             time_limit,
             clocks,
-            rate: asked.rate.unwrap_or(DEFAULT_RATE),
+            rate: mixes::rate(mix, asked.rate, has_rate).map_err(|reason| wrong("unpaced", reason))?,
             concurrency,
             both_sides: asked.both_sides.unwrap_or(nemesis.adaptive().is_some()),
             mix,

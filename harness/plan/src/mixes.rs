@@ -12,7 +12,7 @@ use rashomon_results::MixSpan;
 use rashomon_workloads::ValuesPerReply;
 use serde::{Deserialize, Serialize};
 
-use crate::{ExternalProgram, Plan, PlanFile, System};
+use crate::{DEFAULT_RATE, ExternalProgram, Plan, PlanFile, System};
 
 /// The default number of clients for each node.
 const CLIENTS_PER_NODE: usize = 2;
@@ -28,7 +28,7 @@ pub struct Mixes {
     /// Whether a mix may ignore the rate. Default: for a program, if no rate is set.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub unpaced: bool,
-    /// Whether each node gets only two requests at a time, except in bursts that it answers quickly.
+    /// Whether only two clients for each node send requests, and the others only in bursts that get quick answers.
     /// Default: for a program, if the number of clients is not set.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub gentle: bool,
@@ -113,6 +113,17 @@ pub(super) fn parse(
     })
 }
 
+/// The rate of a plan with this mix, from the rate that was `asked` or drawn. `is_set` is false for the latter.
+pub(super) fn rate(mix: Mix, asked: Option<u32>, is_set: bool) -> Result<u32, String> {
+    match (mix.arrivals(), asked) {
+        (Arrivals::Unpaced, Some(rate @ 1..)) if is_set => {
+            Err(format!("unpaced arrivals cannot keep a rate of {rate}; set the rate to 0"))
+        }
+        (Arrivals::Unpaced, _) => Ok(0),
+        (Arrivals::Even | Arrivals::Bursts, asked) => Ok(asked.unwrap_or(DEFAULT_RATE)),
+    }
+}
+
 impl Plan {
     /// The values of all options of the workload, unless the run varies them.
     pub fn usual_mix(&self) -> Mix {
@@ -150,21 +161,20 @@ impl Plan {
         !self.system.settle.is_zero() || self.system.kind.external().is_some_and(ExternalProgram::has_jobs)
     }
 
-    /// How many requests each node gets at a time with even arrivals. `None` if every client may have one.
-    pub fn open_per_node(&self) -> Option<usize> {
-        (self.mixes.gentle && self.mix.arrivals() == Arrivals::Even).then_some(CLIENTS_PER_NODE)
-    }
-
-    /// How many requests may be open at a time with even arrivals.
+    /// How many clients send requests with the usual mix.
     pub fn usual_concurrency(&self) -> usize {
-        self.open_per_node()
-            .map_or(self.concurrency, |open| self.concurrency.min(open * usize::from(self.nodes)))
+        if self.mixes.gentle && self.mix.arrivals() == Arrivals::Even {
+            self.concurrency.min(CLIENTS_PER_NODE * usize::from(self.nodes))
+        } else {
+            self.concurrency
+        }
     }
 
     /// This plan with one mix for the whole run.
     pub fn with_mix(&self, mix: Mix) -> Plan {
         let recorded = self.changes_mix().then(Vec::new).or_else(|| self.mixes.recorded.clone());
-        Plan { mix, mixes: Mixes { recorded, ..self.mixes }, ..self.clone() }
+        let rate = if mix.arrivals() == Arrivals::Unpaced { 0 } else { self.rate };
+        Plan { mix, rate, mixes: Mixes { recorded, ..self.mixes }, ..self.clone() }
     }
 
     /// Gives half of the seeds a random mix.

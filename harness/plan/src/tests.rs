@@ -461,15 +461,18 @@ fn errors_in_toml_name_file_line_and_reason() {
 #[test]
 fn a_workload_refuses_an_option_that_it_lacks_and_a_value_out_of_range() {
     let assemble = |options: &str| {
-        let text = format!("version = 1\nsystem = 'raft'\nworkload = 'set'\n[workload-options]\n{options}");
+        let text = format!(
+            "version = 1\nsystem = 'raft'\nworkload = 'set'\nrate = 9\n[workload-options]\n{options}"
+        );
         let file = (parse("plan.toml", &text).unwrap(), "plan.toml", text.as_str());
         Plan::assemble(PlanFile::default(), Some(file), None, Faults::default(), 1)
     };
     let plan = assemble("reads = '90%'\nkeys = 1").unwrap();
     assert_eq!(json!(plan.to_file())["workload-options"], json!({"keys": 1, "reads": "90%"}));
     for (options, error) in [
-        ("reads = '100%'", "plan.toml:5: `workload.reads` is 100%; it takes 5% to 95%"),
-        ("transaction-length = 2", "plan.toml:5: unknown option `transaction-length` of the workload set"),
+        ("reads = '100%'", "plan.toml:6: `workload.reads` is 100%; it takes 5% to 95%"),
+        ("arrivals = 'unpaced'", "plan.toml:6: unpaced arrivals cannot keep a rate of 9"),
+        ("transaction-length = 2", "plan.toml:6: unknown option `transaction-length` of the workload set"),
     ] {
         let text = assemble(options).unwrap_err().to_string();
         assert!(text.starts_with(error), "{text}");

@@ -70,7 +70,7 @@ impl Connection for PostgresConnection {
 impl Protocol for Postgres {
     type Connection = PostgresConnection;
 
-    const HAS_STATE: bool = true;
+    const HAS_LOCKS: bool = true;
 
     fn connection(&self, stream: TcpStream) -> PostgresConnection {
         PostgresConnection { stream, input: BytesMut::new(), state: None, may_have_effect: false }

@@ -64,8 +64,6 @@ impl Connection for RedisConnection {
 impl Protocol for Redis {
     type Connection = RedisConnection;
 
-    const HAS_STATE: bool = true;
-
     fn connection(&self, stream: TcpStream) -> RedisConnection {
         RedisConnection { stream, input: Vec::new(), needs_login: self.0.login.is_some() }
     }

@@ -34,8 +34,9 @@ pub struct Keys {
     has_adopted: bool,
 }
 
-/// Maximum number of keys that are remembered after they have retired.
-const MAX_REMEMBERED: u64 = 2000;
+/// Maximum number of keys that are remembered after they have retired. Only a fast system gets so many,
+/// since each key has had at least some ten ops.
+const MAX_REMEMBERED: u64 = 20_000;
 
 #[derive(Debug)]
 struct Key {
@@ -213,7 +214,7 @@ impl Keys {
         self.positions.contains_key(key)
     }
 
-    /// Every key that was ever active, in order. After thousands of keys, these are the latest and a sample
+    /// Every key that was ever active, in order. After very many keys, these are the latest and a sample
     /// of the others, so that memory does not grow with the length of a run.
     pub fn all(&self) -> &[String] {
         &self.all

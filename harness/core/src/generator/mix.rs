@@ -25,8 +25,8 @@ pub enum MixOption {
     ReadOnlyLength,
 }
 
-/// When clients send their requests.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+/// When clients send their requests. Each is harder on a system than the one before.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Arrivals {
     /// One by one, at random intervals.
     #[default]
@@ -38,7 +38,8 @@ pub enum Arrivals {
 }
 
 impl Arrivals {
-    const ALL: [Arrivals; 3] = [Arrivals::Even, Arrivals::Bursts, Arrivals::Unpaced];
+    /// All arrivals, by their value in a mix.
+    pub const ALL: [Arrivals; 3] = [Arrivals::Even, Arrivals::Bursts, Arrivals::Unpaced];
     const NAMES: [&str; 3] = ["even", "bursts", "unpaced"];
 }
 

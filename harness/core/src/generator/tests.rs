@@ -60,14 +60,14 @@ fn a_delay_is_not_followed_by_a_burst() {
 fn of_very_many_keys_the_latest_and_a_sample_are_remembered() {
     let mut rng = Seed(1).rng();
     let mut keys = Keys::with_limits(1, 1, 1);
-    let last = (0..20_000).map(|_| keys.draw(&mut rng)).last().unwrap();
-    assert_eq!(last, "19999");
-    assert!(keys.is_active("19999") && !keys.is_active("19998"));
+    let last = (0..200_000).map(|_| keys.draw(&mut rng)).last().unwrap();
+    assert_eq!(last, "199999");
+    assert!(keys.is_active("199999") && !keys.is_active("199998"));
     let all: Vec<u64> = keys.all().iter().map(|key| key.parse().unwrap()).collect();
-    assert!((1000..=2000).contains(&all.len()) && all.is_sorted(), "{}", all.len());
-    assert!(all.ends_with(&(19_500..20_000).collect::<Vec<_>>()));
+    assert!((10_000..=20_000).contains(&all.len()) && all.is_sorted(), "{}", all.len());
+    assert!(all.ends_with(&(195_000..200_000).collect::<Vec<_>>()));
     assert!(
-        all.iter().filter(|key| **key < 10_000).count() > 100,
+        all.iter().filter(|key| **key < 100_000).count() > 1000,
         "the others are spread over the whole run"
     );
 }

@@ -275,4 +275,8 @@ impl Workload for Clients {
             .flat_map(reads)
             .collect()
     }
+
+    fn has_state(&self, _thread: usize) -> bool {
+        self.generator.is_some()
+    }
 }

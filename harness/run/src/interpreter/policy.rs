@@ -29,7 +29,8 @@ pub(crate) struct Policy<'a> {
     pub(crate) awaits_kubelet: bool,
     /// Whether the user's commands may change the membership. A stuck change can then be their fault.
     pub(crate) has_membership_commands: bool,
-    /// Whether final reads use several clients for each node, and slow down after errors.
+    /// Whether final reads take over the connections of the workload, use several clients for each node, and
+    /// slow down after errors.
     pub(crate) throttles_final_reads: bool,
     /// Whether the run ends with a recovery check even if clients can send no requests in it.
     pub(crate) always_checks_at_end: bool,

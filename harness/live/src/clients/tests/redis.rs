@@ -77,36 +77,3 @@ fn an_unexpected_result_did_nothing() {
     assert!(matches!(cas(":1\r\n"), Outcome::Ok(..)));
     assert!(matches!(cas(":0\r\n"), Outcome::Mismatch(_, text) if text.contains("not 1")));
 }
-
-#[test]
-fn each_client_has_its_own_connection() {
-    let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).unwrap();
-    let port = listener.local_addr().unwrap().port();
-    // Each connection answers with its number.
-    std::thread::spawn(move || {
-        for (number, stream) in listener.incoming().enumerate() {
-            let mut stream = stream.unwrap();
-            std::thread::spawn(move || {
-                while stream.read(&mut [0; 100]).is_ok_and(|length| length > 0) {
-                    stream.write_all(format!(":{number}\r\n").as_bytes()).unwrap();
-                }
-            });
-        }
-    });
-    let program = parse(&format!(
-        r#"
-        name = "redis"
-        workloads = ["read-write"]
-        node = {{ command = "sh", ready = "tcp://{{ip}}:1" }}
-        client.redis = {{ address = "{{ip}}:{port}", read = "GET {{key}}", write = "SET {{key}} {{value}}" }}
-        "#
-    ));
-    let addresses = BTreeMap::from([(NodeId(1), Ipv4Addr::LOCALHOST)]);
-    let mut clients = TestClients::patient(vec![of_program(&program.unwrap(), &addresses).unwrap()]);
-    let numbers =
-        [1, 2, 1, 2].map(|process| match clients.request(process, &json!({"type": "read", "key": "k"})) {
-            Outcome::Ok(_, reply) => reply["value"].clone(),
-            other => panic!("{other:?}"),
-        });
-    assert_eq!(json!(numbers), json!([0, 1, 0, 1]));
-}

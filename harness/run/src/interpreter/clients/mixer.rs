@@ -7,8 +7,8 @@
 //! A recovery is compared with the baseline, so both must see the same requests. The usual mix therefore
 //! replaces that of the round whenever one of them is being measured, and only its requests are samples.
 //!
-//! A random mix must not overload a program. It gets more open requests only while they are answered quickly,
-//! and an error ends it.
+//! A random mix must not overload a program. It gets more clients only while they are answered quickly, and
+//! an error ends it. If that error outlasts the mix, such arrivals do not come again.
 
 use std::time::Duration;
 
@@ -55,13 +55,15 @@ pub(crate) struct Mixer<'a> {
     /// The values in which the current mix differs from the usual one.
     current: Mix,
     spans: Vec<MixSpan>,
-    /// How many requests each node gets in a burst, besides its usual ones.
-    extra_open: usize,
-    /// The number of quick answers since `extra_open` last changed.
+    /// How many clients send requests in bursts and without pauses.
+    busy_clients: usize,
+    /// The number of quick answers since `busy_clients` last changed.
     quick_answers: usize,
     unpaced_requests: u64,
-    /// Whether a random mix has met a rate limit.
-    is_throttled: bool,
+    /// The fastest arrivals that a round may have.
+    fastest: Arrivals,
+    /// The arrivals of the mix that an error has just ended, and when.
+    failed: Option<(Arrivals, Time)>,
 }
 
 #[derive(Default)]
@@ -73,9 +75,12 @@ struct Round {
 
 impl<'a> Mixer<'a> {
     pub(super) fn new(plan: &'a Plan) -> Mixer<'a> {
+        let options = plan.varied_options();
+        let arrivals = options.iter().find(|one| one.option == MixOption::Arrivals);
         Mixer {
             plan,
-            options: plan.varied_options(),
+            fastest: arrivals.map_or(Arrivals::Even, |one| Arrivals::ALL[one.range.1 as usize]),
+            options,
             rng: plan.seed.split("mixes").rng(),
             start: None,
             situation: Situation::Measuring,
@@ -83,10 +88,10 @@ impl<'a> Mixer<'a> {
             next_round: 0,
             current: Mix::default(),
             spans: Vec::new(),
-            extra_open: 0,
+            busy_clients: plan.usual_concurrency(),
             quick_answers: 0,
             unpaced_requests: 0,
-            is_throttled: false,
+            failed: None,
         }
     }
 
@@ -96,7 +101,7 @@ impl<'a> Mixer<'a> {
     }
 
     /// Whether the current mix is another than the usual one.
-    pub(super) fn is_varied(&self) -> bool {
+    pub(crate) fn is_varied(&self) -> bool {
         !self.current.is_empty()
     }
 
@@ -137,6 +142,7 @@ impl<'a> Mixer<'a> {
             Some(next) => {
                 // What the user has set for this run wins over the recording.
                 let mix = self.plan.mix.values().fold(next.mix, |mix, (option, _)| mix.without(option));
+                let mix = if mix.arrivals() > self.fastest { mix.without(MixOption::Arrivals) } else { mix };
                 Round { mix, until: start + next.until, requests: 0 }
             }
             None => Round { until: Time::MAX, ..Round::default() },
@@ -144,10 +150,7 @@ impl<'a> Mixer<'a> {
     }
 
     fn draw(&mut self) -> Mix {
-        let varied = self.options.iter().find(|one| one.option == MixOption::Arrivals);
-        let fastest = varied.map_or(Arrivals::Even as u64, |one| one.range.1);
-        let may_be_unpaced =
-            fastest == Arrivals::Unpaced as u64 && self.unpaced_requests < MAX_UNPACED && !self.is_throttled;
+        let may_be_unpaced = self.fastest == Arrivals::Unpaced && self.unpaced_requests < MAX_UNPACED;
         let arrivals = loop {
             let arrivals = ROUNDS[self.next_round];
             self.next_round = (self.next_round + 1) % ROUNDS.len();
@@ -157,35 +160,41 @@ impl<'a> Mixer<'a> {
         };
         let Some(arrivals) = arrivals else { return Mix::default() };
         let mix = Mix::draw(&self.options, &mut self.rng).without(MixOption::Arrivals);
-        if varied.is_some() && !self.is_throttled {
-            mix.with(MixOption::Arrivals, arrivals as u64)
-        } else {
-            mix
+        if arrivals <= self.fastest { mix.with(MixOption::Arrivals, arrivals as u64) } else { mix }
+    }
+
+    /// How many of the plan's clients send requests now.
+    pub(crate) fn clients(&self) -> usize {
+        match self.current.arrivals() {
+            Arrivals::Even => self.plan.usual_concurrency(),
+            Arrivals::Bursts | Arrivals::Unpaced => self.busy_clients,
         }
     }
 
-    /// How many requests each node may have at a time, if there is a limit.
-    pub(super) fn open_per_node(&self) -> Option<usize> {
-        let extra = if self.current.arrivals() == Arrivals::Even { 0 } else { self.extra_open };
-        self.plan.open_per_node().map(|usual| usual + extra)
-    }
-
-    /// Adapts the load to the result of a request of the workload.
+    /// Adapts the load to the result of a request.
     pub(crate) fn observe(&mut self, completed: &Completed) {
+        // Requests that race have conflicts, which say nothing about the load.
+        let has_failed = completed.result_without_retries().is_error()
+            && completed.first_failure() != Some(ReasonKind::Aborted);
         if !completed.open.is_varied {
+            // The mix has used up a rate limit, opened a circuit breaker or filled a queue.
+            if let Some((arrivals, _)) = self.failed.take_if(|(_, time)| completed.open.invoked >= *time)
+                && has_failed
+                && self.situation != Situation::UnderFault
+            {
+                self.fastest = self.fastest.min(Arrivals::ALL[(arrivals as usize).saturating_sub(1)]);
+            }
             return;
         }
-        let failure = completed.first_failure();
-        // Requests that race have conflicts, which say nothing about the load.
-        let has_failed =
-            completed.result_without_retries().is_error() && failure != Some(ReasonKind::Aborted);
-        self.is_throttled |= failure == Some(ReasonKind::Throttled);
-        self.adapt_open_requests(!has_failed && completed.duration < completed.timeout / QUICK);
+        self.adapt_clients(!has_failed && completed.duration < completed.timeout / QUICK);
         if self.current.arrivals() == Arrivals::Unpaced {
             self.round.requests += 1;
             self.unpaced_requests += 1;
         }
         if has_failed && self.situation == Situation::Healthy {
+            if !self.round.mix.is_empty() {
+                self.failed = Some((self.current.arrivals(), completed.op.time));
+            }
             self.round.mix = Mix::default();
         } else if self.round.mix.arrivals() == Arrivals::Unpaced
             && (has_failed || self.round.requests >= MAX_UNPACED_IN_ROUND)
@@ -195,16 +204,15 @@ impl<'a> Mixer<'a> {
         }
     }
 
-    /// Allows one more open request when as many answers in a row were quick, and one fewer after a slow one.
-    fn adapt_open_requests(&mut self, is_quick: bool) {
-        let Some(open) = self.open_per_node().filter(|_| self.current.arrivals() != Arrivals::Even) else {
-            return;
-        };
-        self.quick_answers += 1;
+    /// Adds a client when as many answers in a row were quick as there are clients. A slow one removes one.
+    fn adapt_clients(&mut self, is_quick: bool) {
+        self.quick_answers += usize::from(self.current.arrivals() != Arrivals::Even);
         if !is_quick {
-            (self.extra_open, self.quick_answers) = (self.extra_open.saturating_sub(1), 0);
-        } else if self.quick_answers >= open * usize::from(self.plan.nodes) && open < self.plan.concurrency {
-            (self.extra_open, self.quick_answers) = (self.extra_open + 1, 0);
+            self.busy_clients = (self.busy_clients - 1).max(self.plan.usual_concurrency());
+            self.quick_answers = 0;
+        } else if self.quick_answers >= self.busy_clients {
+            self.busy_clients = (self.busy_clients + 1).min(self.plan.concurrency);
+            self.quick_answers = 0;
         }
     }
 

@@ -12,7 +12,7 @@ pub(super) mod throttle;
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use rashomon_core::generator::{Arrivals, Generator, GeneratorContext, Invocation, Next, Stagger};
+use rashomon_core::generator::{Generator, GeneratorContext, Invocation, Next, Stagger};
 use rashomon_core::rpc::Body;
 use rashomon_core::{ActiveClock, NodeId, Rng, Roles, Stalls, Time};
 use rashomon_plan::{Plan, SystemKind};
@@ -139,10 +139,11 @@ impl<'a> Clients<'a> {
     /// Asks the workload what a free client does next.
     pub(crate) fn next(&mut self, now: Time) -> Next<Invocation> {
         let threads = self.pool.concurrency();
-        let allowed = self
-            .mixer
-            .open_per_node()
-            .map(|limit| self.pool.free_within(limit, |open| !self.workload().may_block(&open.invocation)));
+        // A closing phase may wait for any of its clients, and a load names its own.
+        let is_limited = self.mixer.clients() < threads && !self.is_exhausted && self.load.threads.is_none();
+        let is_allowed = |thread: &usize| *thread < self.mixer.clients() || self.has_state(*thread);
+        let allowed: Option<Vec<usize>> =
+            is_limited.then(|| self.pool.free().iter().copied().filter(is_allowed).collect());
         if allowed.as_ref().is_some_and(Vec::is_empty) {
             return Next::Wait(None);
         }
@@ -162,6 +163,19 @@ impl<'a> Clients<'a> {
             threads,
             rng: &mut self.rng,
         })
+    }
+
+    fn has_state(&self, thread: usize) -> bool {
+        self.pool.is_used(thread) && self.workload().has_state(thread)
+    }
+
+    /// Ends the processes of the idle clients from number `first` on, and returns them. Their connections and
+    /// client programs can then serve others, which matters if a server allows only a few.
+    pub(crate) fn release_from(&mut self, first: usize) -> Vec<u64> {
+        let is_spare =
+            |thread: &usize| *thread >= first && self.pool.is_used(*thread) && !self.has_state(*thread);
+        let spare: Vec<usize> = self.pool.free().iter().copied().filter(is_spare).collect();
+        spare.into_iter().map(|thread| self.pool.release(thread)).collect()
     }
 
     /// Changes to the mix that is due.
@@ -253,6 +267,5 @@ impl<'a> Clients<'a> {
 
 /// The mean time between two operations of the plan.
 pub(super) fn mean_interval(plan: &Plan) -> Duration {
-    let rate = if plan.mix.arrivals() == Arrivals::Unpaced { 0 } else { plan.rate };
-    Duration::from_secs(1).checked_div(rate).unwrap_or_default()
+    Duration::from_secs(1).checked_div(plan.rate).unwrap_or_default()
 }

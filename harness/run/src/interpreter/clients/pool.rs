@@ -1,6 +1,6 @@
 //! The client threads of a run, their processes and their open operations.
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::ops::Range;
 
 use rashomon_core::generator::Invocation;
@@ -21,6 +21,8 @@ pub(crate) struct ClientPool {
     concurrency: usize,
     /// The threads of the workload that have no open operation, in ascending order.
     free: Vec<usize>,
+    /// The threads that have sent a request since they were last released.
+    used: BTreeSet<usize>,
     /// The open operation of each process.
     open: BTreeMap<u64, Open>,
     next_process: u64,
@@ -74,6 +76,7 @@ impl ClientPool {
         ClientPool {
             concurrency: threads.len(),
             free: (0..threads.len()).collect(),
+            used: BTreeSet::new(),
             open: BTreeMap::new(),
             next_process: threads.iter().map(|thread| thread.process + 1).max().unwrap_or(0),
             threads,
@@ -88,13 +91,17 @@ impl ClientPool {
         &self.free
     }
 
-    /// The free threads whose node has fewer than `limit` open operations of the workload that `count`.
-    pub(crate) fn free_within(&self, limit: usize, counts: impl Fn(&Open) -> bool) -> Vec<usize> {
-        let open = self.open.values().filter(|open| open.thread < self.concurrency && counts(open));
-        let busy: Vec<NodeId> = open.map(|open| self.home(open.thread)).collect();
-        let has_room =
-            |thread: &usize| busy.iter().filter(|home| **home == self.home(*thread)).count() < limit;
-        self.free.iter().copied().filter(has_room).collect()
+    /// Whether the workload has used this thread since it was last [released](Self::release).
+    pub(crate) fn is_used(&self, thread: usize) -> bool {
+        self.used.contains(&thread)
+    }
+
+    /// Ends the process of a free thread that will pause, and returns it.
+    pub(crate) fn release(&mut self, thread: usize) -> u64 {
+        let process = self.process(thread);
+        self.used.remove(&thread);
+        self.retire(thread);
+        process
     }
 
     pub(crate) fn open_mut(&mut self) -> impl Iterator<Item = &mut Open> {
@@ -179,6 +186,7 @@ impl ClientPool {
     pub(crate) fn begin(&mut self, process: u64, open: Open) {
         assert!(!self.is_open(process), "process {process} begins an operation while another is open");
         self.free.retain(|free| *free != open.thread);
+        self.used.insert(open.thread);
         self.open.insert(process, open);
     }
 

@@ -114,6 +114,19 @@ impl Interpreter<'_> {
             Some(_) => Situation::Healthy,
         };
         self.clients.update_mix(now, situation);
+        if self.clients.mixer.is_varied() {
+            // The errors that a mix provokes may outlast it, and must not raise what a recovery may have.
+            self.close_baseline();
+        } else if self.clients.mixer.clients() < self.plan.concurrency && !self.clients.is_exhausted() {
+            self.release_clients(self.clients.mixer.clients());
+        }
+    }
+
+    /// Frees what the world keeps for the idle clients from number `first` on.
+    pub(super) fn release_clients(&mut self, first: usize) {
+        for process in self.clients.release_from(first) {
+            self.world.end_process(process);
+        }
     }
 
     /// Asks the workload what a free client does next.

@@ -291,6 +291,9 @@ impl Interpreter<'_> {
         self.reporter.record.totals.settle = Time::ZERO + self.plan.system.settle;
         self.reporter.enter(Phase::FinalReads);
         self.close()?;
+        if self.policy.throttles_final_reads {
+            self.release_clients(0);
+        }
         let first = self.history.next_index();
         let reads = self.read_in_rounds(down);
         if reads.is_ok() {

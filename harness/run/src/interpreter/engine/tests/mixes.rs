@@ -146,3 +146,41 @@ fn a_short_fault_does_not_fall_between_two_bursts() {
         assert!(seen.borrow()[&number] < recovery.healed, "fault {number} saw no request");
     }
 }
+
+/// A server that sheds all load for 5 s when more than four requests are open. Returns whether it serves.
+fn breaker() -> impl FnMut(&Arrival) -> bool {
+    let mut open_until = Time::ZERO;
+    move |arrival| {
+        if arrival.open >= 4 && arrival.now >= open_until {
+            open_until = arrival.now + MS * 5_000;
+        }
+        arrival.now >= open_until
+    }
+}
+
+#[test]
+fn errors_that_outlast_a_mix_do_not_enter_the_baseline() {
+    let plan = r#""time-limit":"90s","nemesis":{"script":[{"at":"30s","for":"1s","do":{"fault":"kill"}}]}"#;
+    let (mut serves, mut count) = (breaker(), 0);
+    let (verdict, _) = run(plan, move |arrival| {
+        count += 1;
+        (MS, serves(&arrival) && (arrival.faults == 0 || count % 6 != 0))
+    });
+    assert_eq!(verdict.status, Status::Invalid, "{}", verdict.summary);
+}
+
+#[test]
+fn arrivals_that_have_opened_a_circuit_breaker_do_not_come_again() {
+    let mut serves = breaker();
+    let plan = r#""time-limit":"60s","nemesis":{"kinds":[]}"#;
+    let (verdict, _) = run(plan, move |arrival| (MS, serves(&arrival)));
+    assert_eq!(verdict.status, Status::Valid, "{}", verdict.summary);
+    assert_eq!(verdict.mixes.iter().filter(|span| span.mix.arrivals() != Arrivals::Even).count(), 1);
+}
+
+#[test]
+fn a_rate_wins_over_a_recorded_mix() {
+    let recorded = json!([{"at": "1s", "until": "9s", "mix": {"arrivals": "unpaced", "keys": 1}}]);
+    let (verdict, times) = run(&format!(r#"{NO_FAULTS},"rate":100,"mixes":{{"recorded":{recorded}}}"#), fast);
+    assert!(times.len() < 1_500 && verdict.mixes[0].mix.to_string() == "keys=1", "{}", times.len());
+}
