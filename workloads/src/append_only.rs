@@ -1,7 +1,7 @@
 //! Files with one writer, which appends and flushes.
 
 use rashomon_core::Value;
-use rashomon_core::generator::{Choice, GeneratorContext, Invocation, Keys, Next, WorkloadOption};
+use rashomon_core::generator::{Choice, GeneratorContext, Invocation, Keys, MixOption, Next, WorkloadOption};
 use rashomon_core::rpc::Body;
 use serde_json::json;
 
@@ -25,7 +25,11 @@ pub struct AppendOnly {
     closed: Option<(usize, String)>,
 }
 
-const OPTIONS: &[WorkloadOption] = &options::keyed(Reads.of(30, (10, 80)), 4);
+/// With fewer files, another client would always reopen a closed file before its writer can check it.
+const OPTIONS: &[WorkloadOption] = &{
+    let [arrivals, reads, _, skew, lifetime, length] = options::keyed(Reads.of(30, (10, 80)), 4);
+    [arrivals, reads, MixOption::Keys.of(4, (4, 16)), skew, lifetime, length]
+};
 
 impl AppendOnly {
     /// The name, the requests and the checkers of this workload.

@@ -126,6 +126,7 @@ impl<'a> Mixer<'a> {
         if let Some(span) = self.spans.last_mut().filter(|span| span.until == Time::MAX) {
             span.until = now;
         }
+        self.spans.pop_if(|span| span.from == span.until);
         self.current = mix;
         if self.is_varied() {
             self.spans.push(MixSpan { from: now, until: Time::MAX, mix });
