@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use rand::RngExt;
 use rashomon_core::generator::{Arrivals, Mix, MixOption, WorkloadOption};
-use rashomon_core::{Map, Value, unknown_of};
+use rashomon_core::{Map, Rng, Value, unknown_of};
 use rashomon_results::MixSpan;
 use rashomon_workloads::ValuesPerReply;
 use serde::{Deserialize, Serialize};
@@ -181,7 +181,20 @@ impl Plan {
     pub(super) fn draw_mix(&mut self) {
         let mut rng = self.seed.split("mix").rng();
         if rng.random_bool(0.5) {
-            self.mix = self.mix.over(Mix::draw(&self.varied_options(), &mut rng));
+            self.mix = self.mix.over(self.random_mix(&mut rng));
+        }
+    }
+
+    /// Random values for the options that the user has not set.
+    pub fn random_mix(&self, rng: &mut Rng) -> Mix {
+        let options = self.varied_options();
+        let mix = Mix::draw(&options, rng);
+        // Transactions of a single step can break no isolation level, so they get longer readers beside them.
+        let has_single_steps =
+            mix.get(MixOption::TransactionLength) == Some(1) && mix.get(MixOption::ReadOnly).is_none();
+        match options.iter().find(|one| one.option == MixOption::ReadOnly) {
+            Some(read_only) if has_single_steps => mix.with(MixOption::ReadOnly, read_only.range.1),
+            _ => mix,
         }
     }
 

@@ -12,7 +12,7 @@
 
 use std::time::Duration;
 
-use rashomon_core::generator::{Arrivals, Mix, MixOption, WorkloadOption};
+use rashomon_core::generator::{Arrivals, Mix, MixOption};
 use rashomon_core::{ReasonKind, Rng, Time};
 use rashomon_plan::Plan;
 use rashomon_results::MixSpan;
@@ -43,8 +43,6 @@ pub(crate) enum Situation {
 
 pub(crate) struct Mixer<'a> {
     plan: &'a Plan,
-    /// The options that a round may change.
-    options: Vec<WorkloadOption>,
     rng: Rng,
     /// When the times of the plan began to count. `None` before that, and if the mix never changes.
     start: Option<Time>,
@@ -80,7 +78,6 @@ impl<'a> Mixer<'a> {
         Mixer {
             plan,
             fastest: arrivals.map_or(Arrivals::Even, |one| Arrivals::ALL[one.range.1 as usize]),
-            options,
             rng: plan.seed.split("mixes").rng(),
             start: None,
             situation: Situation::Measuring,
@@ -160,7 +157,7 @@ impl<'a> Mixer<'a> {
             }
         };
         let Some(arrivals) = arrivals else { return Mix::default() };
-        let mix = Mix::draw(&self.options, &mut self.rng).without(MixOption::Arrivals);
+        let mix = self.plan.random_mix(&mut self.rng).without(MixOption::Arrivals);
         if arrivals <= self.fastest { mix.with(MixOption::Arrivals, arrivals as u64) } else { mix }
     }
 

@@ -117,6 +117,7 @@ impl Interpreter<'_> {
         if self.clients.mixer.is_varied() {
             // The errors that a mix provokes may outlast it, and must not raise what a recovery may have.
             self.close_baseline();
+            self.services.close_baseline();
         } else if self.clients.mixer.clients() < self.plan.concurrency && !self.clients.is_exhausted() {
             self.release_clients(self.clients.mixer.clients());
         }

@@ -65,8 +65,8 @@ enum Stage {
     Baseline,
     /// The latest fault was injected alone into a healthy system.
     SingleFault(FaultId),
-    /// Errors could be due to several faults.
-    SeveralFaults,
+    /// Errors could be due to several faults, or to a mix.
+    Unattributed,
 }
 
 #[derive(Debug, Default)]
@@ -91,10 +91,17 @@ impl Absence {
         self.stage = Stage::Baseline;
     }
 
+    /// Ends the samples that later ones are compared with.
+    pub(super) fn close_baseline(&mut self) {
+        if self.stage == Stage::Baseline {
+            self.stage = Stage::Unattributed;
+        }
+    }
+
     pub(super) fn observe_injection(&mut self, id: FaultId, is_alone: bool, has_recovered: bool) {
         if self.stage != Stage::Off {
             let is_healthy = self.failing.is_empty() || has_recovered;
-            self.stage = if is_alone && is_healthy { Stage::SingleFault(id) } else { Stage::SeveralFaults };
+            self.stage = if is_alone && is_healthy { Stage::SingleFault(id) } else { Stage::Unattributed };
             self.samples.clear();
         }
     }

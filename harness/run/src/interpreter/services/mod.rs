@@ -76,6 +76,11 @@ impl<'a> Services<'a> {
         }
     }
 
+    /// Keeps the latencies and errors of another mix from counting as usual.
+    pub(super) fn close_baseline(&mut self) {
+        self.absence.close_baseline();
+    }
+
     /// Handles a fault that is about to be injected beside the `active` ones.
     pub(super) fn observe_injection(
         &mut self,
