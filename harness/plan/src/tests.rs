@@ -491,9 +491,9 @@ fn a_sweep_draws_a_mix_for_some_seeds_but_keeps_what_the_user_has_set() {
 
 #[test]
 fn every_mix_of_transactions_has_some_with_several_steps() {
-    let flags =
-        parse("flags", r#"{"version": 1, "system": "two_phase_commit", "workload": "append"}"#).unwrap();
+    let flags = parse("flags", r#"{"version": 1, "system": "raft"}"#).unwrap();
     let plan = Plan::assemble(flags, None, None, Faults::default(), 1).unwrap();
+    let plan = Plan { workload: "append".to_owned(), ..plan };
     let mut rng = Seed(1).rng();
     let mixes = (0..100).map(|_| plan.random_mix(&mut rng).to_string());
     let short: Vec<String> = mixes.filter(|mix| mix.contains("transaction-length=1")).collect();
