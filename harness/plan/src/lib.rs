@@ -77,6 +77,7 @@ pub use kinds::{KindList, KindListError, parse_kinds};
 pub(crate) use kinds::{is_applicable, is_possible};
 pub use learned::{Learned, Reaction};
 pub use measure::Measure;
+use mixes::AskedLoad;
 pub use mixes::{Mixes, RecordedMix};
 pub use points::{LONG_ROUND, is_first_start, is_removal, round_name, takes_crash_point};
 pub use schedule::Schedule;
@@ -476,12 +477,7 @@ impl Plan {
         }
         let has_drawn_faults = base.is_some() && asked.nemesis.is_none() && faults.kinds.is_none();
         let choice = machine::Choice::new(&asked, &system, &faults, base.is_some());
-        let has_rate = asked.rate.is_some();
-        let asked_options = asked.workload_options.clone();
-        // Scripts and measurements assume the default mix.
-        let draws_mix = base.is_some()
-            && asked.measure.is_none()
-            && asked.nemesis.as_ref().is_none_or(|nemesis| nemesis.random().is_some());
+        let load = AskedLoad::new(&asked, named_options, base.is_some());
         if let Some(base) = base {
             asked = onto_drawn(base, asked, &system, &faults);
         }
@@ -490,17 +486,12 @@ impl Plan {
         let input = asked.input.as_ref().map(|file| Input::read(file, workload, &system)).transpose();
         let isolation = isolation(asked.isolation.as_deref(), &system, workload)
             .map_err(|reason| wrong("\"isolation\"", reason))?;
-        // The defaults of a system file, and the values of a seed, may be meant for another workload.
-        asked
-            .workload_options
-            .retain(|name, _| named_options.contains_key(name) || mixes::has_option(&system, workload, name));
-        let mix = mixes::parse(&asked.workload_options, &system, workload)
-            .map_err(|(name, reason)| wrong(&name, reason))?;
+        let mix = load.mix(&mut asked, &system, workload).map_err(|(name, reason)| wrong(&name, reason))?;
         options(&asked.options, &system).map_err(|(name, reason)| wrong(&name, reason))?;
         let nodes = asked.nodes.unwrap_or(system.nodes);
         let roles = check::cluster_size(nodes, &system, faults.environment)
             .map_err(|reason| wrong("\"nodes\"", reason))?;
-        let (mixes, concurrency) = Mixes::new(&asked, &system, nodes, has_rate);
+        let (mixes, concurrency) = Mixes::new(&asked, &system, nodes, load.has_rate);
         check::concurrency(concurrency).map_err(|reason| wrong("\"concurrency\"", reason))?;
         let mut world = Capabilities::of(&system, faults.environment, choice.fabric, choice.disk);
         world.is_experiment = asked.measure.is_some_and(|measure| measure.experiment);
@@ -526,7 +517,7 @@ impl Plan {
             isolation,
             time_limit,
             clocks,
-            rate: mixes::rate(mix, asked.rate, has_rate).map_err(|reason| wrong("unpaced", reason))?,
+            rate: load.rate(mix, asked.rate).map_err(|reason| wrong("unpaced", reason))?,
             concurrency,
             both_sides: asked.both_sides.unwrap_or(nemesis.adaptive().is_some()),
             mix,
@@ -545,10 +536,7 @@ impl Plan {
             scenarios: Vec::new(),
             given: Box::new(asked),
         };
-        plan.fit_replies(&asked_options).map_err(|(name, reason)| wrong(&name, reason))?;
-        if draws_mix && !plan.changes_mix() {
-            plan.draw_mix();
-        }
+        load.complete(&mut plan).map_err(|(name, reason)| wrong(&name, reason))?;
         programs::check_any_fault(&plan)?;
         let scenarios = crate::scenarios::select(&plan)
             .map_err(|(name, reason)| wrong(&format!("\"{name}\""), reason))?;

@@ -113,14 +113,59 @@ pub(super) fn parse(
     })
 }
 
-/// The rate of a plan with this mix, from the rate that was `asked` or drawn. `is_set` is false for the latter.
-pub(super) fn rate(mix: Mix, asked: Option<u32>, is_set: bool) -> Result<u32, String> {
-    match (mix.arrivals(), asked) {
-        (Arrivals::Unpaced, Some(rate @ 1..)) if is_set => {
-            Err(format!("unpaced arrivals cannot keep a rate of {rate}; set the rate to 0"))
+/// What the user has said about the load, before a seed fills in the rest. Its errors have the name of an
+/// option, and the reason.
+pub(super) struct AskedLoad {
+    /// The options that flags or a plan file set.
+    named: Map<String, Value>,
+    /// Those, and the defaults of a system file.
+    options: Map<String, Value>,
+    pub(super) has_rate: bool,
+    /// Whether the seed may draw a mix. Scripts and measurements assume the default one.
+    may_draw: bool,
+}
+
+impl AskedLoad {
+    pub(super) fn new(asked: &PlanFile, named: Map<String, Value>, is_drawn: bool) -> AskedLoad {
+        let has_script = asked.nemesis.as_ref().is_some_and(|nemesis| nemesis.random().is_none());
+        AskedLoad {
+            named,
+            options: asked.workload_options.clone(),
+            has_rate: asked.rate.is_some(),
+            may_draw: is_drawn && asked.measure.is_none() && !has_script,
         }
-        (Arrivals::Unpaced, _) => Ok(0),
-        (Arrivals::Even | Arrivals::Bursts, asked) => Ok(asked.unwrap_or(DEFAULT_RATE)),
+    }
+
+    /// Reads the options of the workload. Drops those of a system file or a seed that are meant for another.
+    pub(super) fn mix(
+        &self,
+        all: &mut PlanFile,
+        system: &System,
+        workload: &str,
+    ) -> Result<Mix, (String, String)> {
+        all.workload_options
+            .retain(|name, _| self.named.contains_key(name) || has_option(system, workload, name));
+        parse(&all.workload_options, system, workload)
+    }
+
+    /// The rate of a plan with this mix, from the rate that was set or drawn.
+    pub(super) fn rate(&self, mix: Mix, rate: Option<u32>) -> Result<u32, String> {
+        match (mix.arrivals(), rate) {
+            (Arrivals::Unpaced, Some(rate @ 1..)) if self.has_rate => {
+                Err(format!("unpaced arrivals cannot keep a rate of {rate}; set the rate to 0"))
+            }
+            (Arrivals::Unpaced, _) => Ok(0),
+            (Arrivals::Even | Arrivals::Bursts, rate) => Ok(rate.unwrap_or(DEFAULT_RATE)),
+        }
+    }
+
+    /// Checks the mix of a plan against the sizes of its values, and lets the seed add to it.
+    pub(super) fn complete(&self, plan: &mut Plan) -> Result<(), (String, String)> {
+        plan.fit_replies(&self.options)?;
+        if self.may_draw && !plan.changes_mix() {
+            plan.draw_mix();
+        }
+        Ok(())
     }
 }
 
@@ -178,7 +223,7 @@ impl Plan {
     }
 
     /// Gives half of the seeds a random mix.
-    pub(super) fn draw_mix(&mut self) {
+    fn draw_mix(&mut self) {
         let mut rng = self.seed.split("mix").rng();
         if rng.random_bool(0.5) {
             self.mix = self.mix.over(self.random_mix(&mut rng));
@@ -226,7 +271,7 @@ impl Plan {
 
     /// Fits the values that a seed has drawn to the program's `value-size`, and refuses those that the user
     /// has `asked` for. An error has the name of the option, and the reason.
-    pub(super) fn fit_replies(&mut self, asked: &Map<String, Value>) -> Result<(), (String, String)> {
+    fn fit_replies(&mut self, asked: &Map<String, Value>) -> Result<(), (String, String)> {
         // The limit of a key's lifetime depends on the lengths of transactions, which come later in the list.
         for (option, value) in self.mix.values().collect::<Vec<_>>().into_iter().rev() {
             let Some(limit) = self.reply_limit(option).filter(|limit| value > *limit) else { continue };

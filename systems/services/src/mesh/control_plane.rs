@@ -143,7 +143,8 @@ impl Node<MeshProtocol> for ControlPlane {
         match message {
             Message::Subscribe { stream } => self.subscribe(sidecar, stream, cx),
             Message::Ack { version, stream } => {
-                if self.acknowledge(sidecar, stream, version, cx) == Some(true) {
+                let is_new = self.acknowledge(sidecar, stream, version, cx) == Some(true);
+                if is_new {
                     self.push(sidecar, cx);
                 }
             }
