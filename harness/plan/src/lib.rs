@@ -486,7 +486,9 @@ impl Plan {
         let input = asked.input.as_ref().map(|file| Input::read(file, workload, &system)).transpose();
         let isolation = isolation(asked.isolation.as_deref(), &system, workload)
             .map_err(|reason| wrong("\"isolation\"", reason))?;
-        let mix = load.mix(&mut asked, &system, workload).map_err(|(name, reason)| wrong(&name, reason))?;
+        let mix = load
+            .mix(&mut asked.workload_options, &system, workload)
+            .map_err(|(name, reason)| wrong(&name, reason))?;
         options(&asked.options, &system).map_err(|(name, reason)| wrong(&name, reason))?;
         let nodes = asked.nodes.unwrap_or(system.nodes);
         let roles = check::cluster_size(nodes, &system, faults.environment)

@@ -139,13 +139,12 @@ impl AskedLoad {
     /// Reads the options of the workload. Drops those of a system file or a seed that are meant for another.
     pub(super) fn mix(
         &self,
-        all: &mut PlanFile,
+        all: &mut Map<String, Value>,
         system: &System,
         workload: &str,
     ) -> Result<Mix, (String, String)> {
-        all.workload_options
-            .retain(|name, _| self.named.contains_key(name) || has_option(system, workload, name));
-        parse(&all.workload_options, system, workload)
+        all.retain(|name, _| self.named.contains_key(name) || has_option(system, workload, name));
+        parse(all, system, workload)
     }
 
     /// The rate of a plan with this mix, from the rate that was set or drawn.
