@@ -185,7 +185,8 @@ pub trait Workload: Generator<Invocation> {
         None
     }
 
-    /// Gives its [options](WorkloadInfo::options) new values, before the first operation or at any later time.
+    /// Gives its [options](WorkloadInfo::options) new values, before the first operation or at any later
+    /// time.
     #[doc(hidden)]
     fn set_mix(&mut self, mix: Mix) {
         if let Some(keys) = self.keys() {

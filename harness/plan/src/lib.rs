@@ -449,11 +449,8 @@ impl Plan {
         };
         let mut asked = overlay(file.map(|(file, ..)| file).unwrap_or_default(), flags);
         let named_options = asked.workload_options.clone();
-        let Some(name) = asked.system.clone() else {
-            let names = registry::names().join(", ");
-            // The empty token matches the first line of the file.
-            return Err(wrong("", format!("no system is named; there are: {names}")));
-        };
+        // The empty token matches the first line of the file.
+        let name = system_name(&asked).map_err(|reason| wrong("", reason))?;
         let system = programs::find_system(&name, system, &asked, wrong)?;
         #[cfg(feature = "live")]
         let given = asked.clone();
@@ -644,6 +641,12 @@ impl Plan {
 /// A hash that is the same on every machine, and in every version.
 fn hash_of(text: &str) -> String {
     format!("{:016x}", Seed(0).split(text).0)
+}
+
+/// The name of the system that a plan asks for.
+fn system_name(asked: &PlanFile) -> Result<String, String> {
+    let missing = || format!("no system is named; there are: {}", registry::names().join(", "));
+    asked.system.clone().ok_or_else(missing)
 }
 
 /// The workload of that name, or the first one that the system serves.

@@ -28,8 +28,8 @@ pub struct Mixes {
     /// Whether a mix may ignore the rate. Default: for a program, if no rate is set.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub unpaced: bool,
-    /// Whether only two clients for each node send requests, and the others only in bursts that get quick answers.
-    /// Default: for a program, if the number of clients is not set.
+    /// Whether only two clients for each node send requests, and the others only in bursts that get quick
+    /// answers. Default: for a program, if the number of clients is not set.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub gentle: bool,
     /// The mixes of another run, instead of random ones. With an empty list, the mix never changes.

@@ -95,7 +95,8 @@ fn report_stale_answers(record: &Record) -> Option<Problem> {
     (errors > 0).then(|| Problem::new(Cause::Inconclusive, text))
 }
 
-/// Says if hardly any requests had the chance to race. The run is not vacuous, since it still tests much else.
+/// Says if hardly any requests had the chance to race. The run is not vacuous, since it still tests much
+/// else.
 fn note_few_races(record: &mut Record) {
     if !record.totals.overlap.is_some_and(Overlap::is_too_rare) {
         return;

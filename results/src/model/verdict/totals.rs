@@ -16,7 +16,8 @@ pub struct Totals {
     pub fail: u64,
     /// Operations that may or may not have taken effect.
     pub info: u64,
-    /// How much the requests of the workload have raced. `None` if none writes, or if no checker examines them.
+    /// How much the requests of the workload have raced. `None` if none writes, or if no checker examines
+    /// them.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub overlap: Option<super::Overlap>,
     /// How often the leader changed, if the system has leaders.

@@ -21,8 +21,8 @@ use super::targets::is_common;
 use crate::input::flags::PlanArguments;
 use crate::input::plan;
 
-/// A set is replaced after this many operations, unless the user sets a lifetime. A system may limit the size of a
-/// value, and its refusals of a full set would look like an effect of the fault.
+/// A set is replaced after this many operations, unless the user sets a lifetime. A system may limit the size
+/// of a value, and its refusals of a full set would look like an effect of the fault.
 const SMALL_SETS: u64 = 64;
 /// The fields of a plan that describe its system or its fault. Columns may differ in them without a remark.
 const OWN_FIELDS: [&str; 10] = [

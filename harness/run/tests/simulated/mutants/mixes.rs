@@ -50,7 +50,8 @@ fn no_mix_hides_a_mutant() {
             if survivors().any(|line| is_listed_in(line, workload.name, &mutant)) {
                 continue;
             }
-            // A mix may make the request that shows a mistake rare, so a survivor gets a run of the usual size.
+            // A mix may make the request that shows a mistake rare, so a survivor gets a run of the usual
+            // size.
             let longer = Plan { time_limit: Duration::from_secs(15), rate: 500, ..plan.clone() };
             let catches = |plan| {
                 let (verdict, refused) = run(plan, &mutant);

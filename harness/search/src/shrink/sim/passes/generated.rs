@@ -58,8 +58,8 @@ fn first(search: &Shrinker<'_>, current: Schedule, candidates: &[Schedule]) -> S
         .map_or(current, |number| candidates[number].clone())
 }
 
-/// Candidates with no faults, the default mix, less time, a lower rate or fewer clients. For each parameter, the largest
-/// change comes first.
+/// Candidates with no faults, the default mix, less time, a lower rate or fewer clients. For each parameter,
+/// the largest change comes first.
 fn smaller(current: &Schedule) -> Vec<Schedule> {
     let plan = &current.plan;
     let mut all = Vec::new();
