@@ -31,7 +31,7 @@ fn a_family_skips_the_systems_without_the_workload_and_expects_redlock_to_fail()
     let files = "--junit junit.xml --summary summary.md";
     run(&folder, &format!("sim services --workload lock --seeds 3 {SHORT} {files}"))
         .exits(0)
-        .prints("KNOWN  sim services: 1 of 2 systems valid; expected failure of redlock; 4 skipped")
+        .prints("KNOWN  sim services: 1 of 2 systems valid; expected failure of redlock; 5 skipped")
         .prints("expected: redlock fails by design")
         .prints("skipped: echo: unknown workload `lock` of echo");
     let junit = read(&folder, "junit.xml");
