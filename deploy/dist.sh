@@ -59,7 +59,7 @@ crates() (
     sed -n '/^\[profile\./,$p' Cargo.toml >>harness/cli/Cargo.toml
     # This also builds each crate from its package, unless NO_VERIFY is set.
     CARGO_PROFILE_DEV_DEBUG=false CARGO_INCREMENTAL=0 cargo package --locked --workspace --exclude xtask --exclude workspace-hack \
-        ${NO_VERIFY:+--no-verify}
+        --exclude random-lines ${NO_VERIFY:+--no-verify}
     rm -f "$out"/*.crate
     cp "$CARGO_TARGET_DIR"/package/*-"$version".crate "$out"
 )

@@ -25,7 +25,10 @@ use crate::{Extensions, commands, kubernetes, output};
 /// ```
 pub fn main_with(extensions: Extensions) -> ExitCode {
     if let Some(subprocess) = Subprocess::requested() {
-        let run = || subprocess.run().map_or_else(|error| fail(Exit::Harness, &error), |()| Exit::Valid);
+        let run = || {
+            rashomon_live::run_subprocess(&subprocess)
+                .map_or_else(|error| fail(Exit::Harness, &error), |()| Exit::Valid)
+        };
         return std::panic::catch_unwind(run).unwrap_or(Exit::Harness).into();
     }
     rashomon_results::store::set_redactor(rashomon_system_file::secrets::redact_file);

@@ -1,6 +1,6 @@
 //! Safe wrappers for the Linux interfaces that are needed to test real processes.
 //!
-//! This crate holds all unsafe code that the crate `rashomon-live` needs. It knows nothing about nodes, runs
+//! This crate holds all unsafe code that the live world needs. It knows nothing about nodes, runs
 //! or faults.
 
 pub mod namespace;

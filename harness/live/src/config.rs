@@ -9,10 +9,9 @@ use rashomon_core::erased::ProbeParser;
 use rashomon_core::{
     AnyProbe, AnySystem, DiskKind, FabricKind, Map, Protocol, Roles, RunId, Seed, System, Value,
 };
+use rashomon_process::trace::Tracer;
+use rashomon_sandbox::messages::Traps;
 use rashomon_system_file::Program;
-
-use crate::Tracer;
-use crate::supervisor::Traps;
 
 /// The configuration of a live run.
 #[derive(Clone, Debug)]
@@ -41,7 +40,7 @@ pub struct Config {
     /// The kinds of fault that the run may inject. Pods and hosts get only the agents for these.
     pub kinds: Vec<rashomon_core::FaultKind>,
     /// The Leases for the pods of the program, if it has any.
-    pub lease: Option<Arc<crate::PodLease>>,
+    pub lease: Option<Arc<rashomon_remote::pods::PodLease>>,
     /// For how long faults are injected. No pod is replaced after that.
     pub time_limit: Duration,
     /// When the budget of the command ends the first start of a program.
@@ -66,7 +65,7 @@ pub struct Config {
     /// delivered. This needs the `tun` network.
     pub keep_packets: bool,
     /// The program that runs a node as `PROGRAM node SYSTEM --config FILE`, and each
-    /// [`Subprocess`](crate::Subprocess).
+    /// [`Subprocess`](rashomon_process::subprocess::Subprocess).
     pub executable: PathBuf,
     /// How long a node may take to start, or to acknowledge a control message of the harness.
     pub ready_timeout: Duration,

@@ -2,68 +2,38 @@
 //!
 //! [`LiveWorld`] is the harness's side. It starts the nodes, forwards their messages through one
 //! [`Switch`](rashomon_core::switch::Switch), runs the clients, and carries out the faults that the nemesis
-//! injects. [`reference_node::run`] is the side of a node process. It drives one state machine with a
-//! write-ahead log, UDP to the other nodes and TCP to clients. [`Subprocess`] lists the other processes.
+//! injects. [`reference_node::run`] is the side of a node process, and [`run_subprocess`] runs the other
+//! processes.
 //!
-//! # Terms
-//!
-//! - A *program* is an external system under test, as opposed to a built-in reference system.
-//! - A *supervisor* is the process of the harness that starts, observes and ends a program.
-//! - A *machine* is the environment of one node or of the clients: a thread whose namespaces and mounts their
-//!   processes inherit.
-//! - An *incarnation* is one process of a node. Each restart begins the next incarnation.
-//! - An *order* is a control message from the harness to a node's process, and a *report* goes the other way.
-//! - A *notice* is a message from a client or a background thread to the world.
-//! - The *fabric* is the network backend: a relay on the loopback interface, or a TUN device for each node.
-//!
-//! # Invariants
-//!
-//! - No process outlives the harness, even when the harness is killed.
-//! - When a node persists a record, its later messages and replies wait until the record is durable.
-//! - Messages that the kernel dropped, or whose checksum was wrong, are counted. They are never reported as
-//!   received.
+//! The parts are crates of their own, and none of them knows a world. [`rashomon_process`] defines the terms
+//! that they share. The rest of the harness reaches the parts only through this crate.
 
 #![forbid(unsafe_code)]
 
 mod config;
-mod world;
+mod dispatch;
 pub mod maelstrom;
-
-mod clients;
-mod net;
-mod process;
-
-mod subprocess;
-pub mod reference_node;
-#[macro_use]
-mod supervisor;
-pub mod command;
-pub mod container;
-pub mod kubectl;
-mod disk;
-
-mod agent;
-mod pods;
-
-mod trace;
-mod clock;
-mod stalls;
-mod error;
-pub mod logging;
-
-#[cfg(test)]
-mod lines;
+mod statistics;
+mod world;
 
 pub use config::Config;
-pub use disk::{acquire_disk, best_disk, check_disk, check_fuse};
-pub use error::Unsupported;
-pub use net::connections::fuzz_packets;
-pub use net::tun::{Access, MachineCounters, acquire as acquire_tun, check as check_tun, try_out as try_tun};
-pub use pods::{PodLease, set_agent_image, survey_pods};
-pub use process::control::NodeCounters;
-pub use process::log_watch::{LogFindings, LogMatches};
-pub use process::sdk::{FalseAssertion, SdkFindings};
-pub use subprocess::Subprocess;
-pub use supervisor::{Traps, check_clocks, check_slow_disks, check_threads, holdable_calls};
-pub use trace::Tracer;
-pub use world::{LiveWorld, Network};
+pub use dispatch::run_subprocess;
+pub use statistics::Statistics;
+pub use world::LiveWorld;
+
+pub use rashomon_net::connections::fuzz_packets;
+pub use rashomon_net::tun::{MachineCounters, check as check_tun, try_out as try_tun};
+pub use rashomon_node as reference_node;
+pub use rashomon_process::control::NodeCounters;
+pub use rashomon_process::privileges::{Access, acquire as acquire_tun};
+pub use rashomon_process::subprocess::Subprocess;
+pub use rashomon_process::trace::Tracer;
+pub use rashomon_process::{Unsupported, logging};
+pub use rashomon_remote::kubectl;
+pub use rashomon_remote::pods::{PodLease, set_agent_image, survey_pods};
+pub use rashomon_sandbox::assertions::{FalseAssertion, SdkFindings};
+pub use rashomon_sandbox::disk::{acquire_disk, best_disk, check_disk, check_fuse};
+pub use rashomon_sandbox::log_watch::{LogFindings, LogMatches};
+pub use rashomon_sandbox::messages::Traps;
+pub use rashomon_sandbox::supervisor::{check_clocks, check_slow_disks, check_threads, holdable_calls};
+pub use rashomon_sandbox::{command, container};

@@ -4,9 +4,9 @@ use rashomon_core::switch::LinkRule;
 use rashomon_core::{
     DurationRange, FaultActions, FaultId, FaultRecord, Killed, Link, NodeId, Skew, TraceEvent, WorldError,
 };
+use rashomon_process::doing;
 
 use super::world::{MaelstromWorld, Member};
-use crate::world::doing;
 
 impl FaultActions for MaelstromWorld {
     fn faults(&mut self) -> &mut FaultRecord {

@@ -70,7 +70,7 @@ mod tests {
     use proptest::prelude::*;
 
     use super::*;
-    use crate::lines::lines;
+    use random_lines::lines;
 
     #[test]
     fn a_message_has_a_sender_a_receiver_and_an_object() {

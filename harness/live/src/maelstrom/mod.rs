@@ -63,5 +63,5 @@ pub struct MaelstromConfig {
     /// The run's folder. The world writes `nodes/<id>/` there.
     pub dir: PathBuf,
     /// Collects the trace.
-    pub tracer: crate::Tracer,
+    pub tracer: rashomon_process::trace::Tracer,
 }

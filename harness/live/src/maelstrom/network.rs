@@ -6,8 +6,7 @@ use std::time::Duration;
 use rand::RngExt;
 use rashomon_core::switch::{Fate, Switch};
 use rashomon_core::{Link, NodeId, Seed, Time};
-
-use crate::trace::{Label, Tracer};
+use rashomon_process::trace::{Label, Tracer};
 
 /// How long messages between nodes take when no fault is active. Messages of clients take no time.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]

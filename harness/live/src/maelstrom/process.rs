@@ -11,17 +11,16 @@ use std::time::Duration;
 
 use rashomon_core::{NodeId, excerpt};
 use rashomon_linux::tree;
+use rashomon_process::clock::Clock;
+use rashomon_process::output::{LineSplitter, PipeReader, piped, pipes};
+use rashomon_process::subprocess::Subprocess;
+use rashomon_sandbox::line::CommandLine;
+use rashomon_sandbox::log_watch::LogWatch;
+use rashomon_sandbox::messages::PipedProgram;
 use rustix::io::ioctl_fionbio;
 use rustix::process::{Pid, PidfdFlags, pidfd_open};
 
 use super::MaelstromConfig;
-use crate::clock::Clock;
-use crate::command::line::CommandLine;
-use crate::process::log_watch::LogWatch;
-use crate::process::output::{LineSplitter, PipeReader};
-use crate::process::{piped, pipes};
-use crate::subprocess::Subprocess;
-use crate::supervisor::PipedProgram;
 
 /// Maximum message size in bytes.
 const MAX_MESSAGE: usize = 64 * 1024 * 1024;

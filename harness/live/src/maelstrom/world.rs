@@ -13,6 +13,16 @@ use rashomon_core::{
     ActiveClock, Call, Deadline, Diagnostics, Disruption, EndCause, Event, FaultId, FaultRecord, Impact,
     Link, NodeId, Time, TraceEvent, Value, World, WorldError,
 };
+use rashomon_net::presence::Presence;
+use rashomon_process::clock::Clock;
+use rashomon_process::control::NodeCounters;
+use rashomon_process::doing;
+use rashomon_process::lifecycle::{Lifecycle, ProcessState};
+use rashomon_process::logging::OrLog;
+use rashomon_process::notice::beginning;
+use rashomon_process::poller::Poller;
+use rashomon_process::stalls::StallMonitor;
+use rashomon_sandbox::log_watch::LogWatch;
 use rashomon_system_file::describe;
 use serde_json::json;
 
@@ -22,16 +32,7 @@ use super::message::{self, Message};
 use super::network::{Delivery, Messages};
 use super::process::Process;
 use super::services::Services;
-use crate::clock::Clock;
-use crate::logging::OrLog;
-use crate::net::poller::Poller;
-use crate::net::presence::Presence;
-use crate::process::control::NodeCounters;
-use crate::process::lifecycle::{Lifecycle, ProcessState};
-use crate::process::log_watch::LogWatch;
-use crate::process::notice::beginning;
-use crate::stalls::StallMonitor;
-use crate::world::{Network, doing};
+use crate::statistics::Statistics;
 
 /// How many invalid lines of one node are reported.
 const MAX_INVALID: u32 = 5;
@@ -489,10 +490,10 @@ impl MaelstromWorld {
     }
 
     /// Ends every process, and returns the statistics of the whole run.
-    pub fn shutdown(&mut self) -> Network {
+    pub fn shutdown(&mut self) -> Statistics {
         self.end_processes();
         let counters = |node: &NodeId| (*node, NodeCounters::default());
-        Network {
+        Statistics {
             links: self.network.switch.counts(),
             nodes: self.config.nodes.iter().map(counters).collect(),
             starts: self.members.iter().map(|(node, member)| (*node, member.starts)).collect(),
@@ -503,7 +504,7 @@ impl MaelstromWorld {
     }
 
     /// The findings in the log of each node.
-    pub fn logs(&self) -> BTreeMap<NodeId, crate::LogFindings> {
+    pub fn logs(&self) -> BTreeMap<NodeId, rashomon_sandbox::log_watch::LogFindings> {
         self.members.iter().map(|(node, member)| (*node, member.watch.findings())).collect()
     }
 }

@@ -4,21 +4,22 @@
 use std::sync::Arc;
 
 use rashomon_core::{Deadline, Link, NodeId, TraceEvent, WorldError};
+use rashomon_net::address::Addresses;
+use rashomon_process::clock::Clock;
+use rashomon_process::config::{NodeConfig, Peer, VERSION};
+use rashomon_process::control::Order;
+use rashomon_process::doing;
+use rashomon_process::logging::OrLog;
+use rashomon_process::machine::Isolation;
+use rashomon_process::notice::Notices;
+use rashomon_sandbox::command::{Processes, Task};
+use rashomon_sandbox::messages::SupervisedProgram;
+use rashomon_sandbox::node_process::{NodeProcess, StartRequest};
 use rashomon_system_file::{BackendCapabilities, Launch, NodeContext, Role};
 
+use super::LiveWorld;
 use super::node::NodeState;
-use super::{LiveWorld, doing};
-use crate::clock::Clock;
-use crate::command::task::{Processes, Task};
 use crate::config::Config;
-use crate::logging::OrLog;
-use crate::net::address::Addresses;
-use crate::process::control::Order;
-use crate::process::machine::Isolation;
-use crate::process::notice::Notices;
-use crate::process::{NodeProcess, StartRequest};
-use crate::reference_node::{NodeConfig, Peer, VERSION};
-use crate::supervisor::SupervisedProgram;
 
 /// Starts a node, signals it, and executes commands in its environment. Each method gets only the state of
 /// that one node.

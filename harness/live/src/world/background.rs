@@ -5,15 +5,16 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use rashomon_clients::ClientPool;
 use rashomon_core::{
     ActiveClock, Background, Call, Disruption, Event, FaultId, Impact, NodeId, Time, World, WorldError,
 };
+use rashomon_process::clock::Clock;
+use rashomon_process::doing;
 use tokio::runtime::Runtime;
 use tokio::time::timeout;
 
-use super::{LiveWorld, doing};
-use crate::clients::ClientPool;
-use crate::clock::Clock;
+use super::LiveWorld;
 
 impl Background for LiveWorld {
     fn stand_in(&self) -> Box<dyn World> {
@@ -39,7 +40,7 @@ impl Background for LiveWorld {
         self.clients.diversion().open(results, self.ready());
         let started = std::thread::scope(|scope| {
             let thread = std::thread::Builder::new().name("world".to_owned());
-            let thread = thread.spawn_scoped(scope, crate::logging::inherit(|| action(self)))?;
+            let thread = thread.spawn_scoped(scope, rashomon_process::logging::inherit(|| action(self)))?;
             while !thread.is_finished() {
                 meanwhile();
             }

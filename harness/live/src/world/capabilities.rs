@@ -7,11 +7,12 @@ use rashomon_core::{
     Breakpoint, Breakpoints, Connections, Diagnostics, FabricKind, FaultId, Instrumentation, Link, NodeId,
     Point, SilentConnection, Supervision, TestCommand, TestFailure, UserTests, WorldError, excerpt,
 };
+use rashomon_process::doing;
+use rashomon_process::lifecycle::ProcessState;
+use rashomon_process::sockets::may_listen;
+use rashomon_sandbox::node_process::NodeProcess;
 
-use super::{LiveWorld, doing, processes};
-use crate::process::NodeProcess;
-use crate::process::lifecycle::ProcessState;
-use crate::supervisor::ready::may_listen;
+use super::{LiveWorld, processes};
 
 impl Breakpoints for LiveWorld {
     fn set_breakpoints(&mut self, breakpoints: &[Breakpoint]) -> Result<(), WorldError> {

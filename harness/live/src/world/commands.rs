@@ -5,15 +5,14 @@ use std::path::PathBuf;
 use std::sync::Arc;
 
 use rashomon_core::{Counter, Event, FaultId, FaultKind, Map, MembershipChange, NodeId, Outcome, WorldError};
+use rashomon_process::doing;
+use rashomon_process::job::{Job, JobResult, log_result};
+use rashomon_process::logging::OrLog;
+use rashomon_sandbox::command::{Processes, Task, ledger};
+use rashomon_sandbox::context::NodeCommands;
 use rashomon_system_file::{CommandTemplate, CustomFault};
 
-use super::deployment::log;
-use super::job::{Job, JobResult};
-use super::{LiveWorld, POLL, doing};
-use crate::command::context::NodeCommands;
-use crate::command::task::Processes;
-use crate::command::{Task, ledger};
-use crate::logging::OrLog;
+use super::{LiveWorld, POLL};
 
 /// The custom faults and membership changes that are running or waiting to run.
 #[derive(Debug, Default)]
@@ -231,7 +230,12 @@ impl LiveWorld {
     }
 
     fn log_command(&self, node: NodeId, what: &str, result: &JobResult) {
-        log(&self.states[&node].dir.join("commands.log"), self.clock, &format!("{what} at {node}"), result);
+        log_result(
+            &self.states[&node].dir.join("commands.log"),
+            self.clock,
+            &format!("{what} at {node}"),
+            result,
+        );
     }
 
     /// Whether a change of the membership is under way, or the interpreter has yet to take its result.

@@ -6,15 +6,16 @@ use std::os::fd::OwnedFd;
 
 use rashomon_core::{FabricKind, NodeId, WorldError};
 use rashomon_linux::mount::mount_private;
+use rashomon_net::names::{self, Names};
+use rashomon_process::doing;
+use rashomon_sandbox::container::command::{contents_of, owner_of};
+use rashomon_sandbox::container::root::Place;
+use rashomon_sandbox::context::NodeCommands;
+use rashomon_sandbox::disk::damage;
 use rashomon_system_file::{Container, Mount, MountUser, NodeContext, Restart};
 
+use super::LiveWorld;
 use super::suite::HOST_NAME;
-use super::{LiveWorld, doing};
-use crate::command::context::NodeCommands;
-use crate::container::command::{contents_of, owner_of};
-use crate::container::root::Place;
-use crate::disk::damage;
-use crate::net::names::{self, Names};
 
 impl LiveWorld {
     pub(super) fn contexts(&self) -> impl Iterator<Item = NodeContext<'_>> {

@@ -4,28 +4,25 @@
 use std::cell::OnceCell;
 use std::collections::BTreeSet;
 use std::io;
-use std::path::Path;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
 use rashomon_core::{AnyProbe, Event, NodeId, Reason, World, WorldError};
 use rashomon_disk::Phase;
+use rashomon_process::control::Report;
+use rashomon_process::job::{Job, log_result};
+use rashomon_process::notice::{Notice, OutputLine};
+use rashomon_process::sockets::open_ports;
+use rashomon_process::stalls::Stopwatch;
+use rashomon_sandbox::command::Task;
+use rashomon_sandbox::context::NodeCommands;
+use rashomon_sandbox::messages::{Ready, SupervisedProgram};
+use rashomon_sandbox::probe::{check_url, host_of};
+use rashomon_sandbox::redactor::Redactor;
 use rashomon_system_file::{CommandTemplate, NodeCondition, NodeContext, secrets};
 
-use super::job::{Job, JobResult};
 use super::node::NodeState;
-use super::redactor::Redactor;
 use super::{LiveWorld, POLL};
-use crate::clock::Clock;
-use crate::command::Task;
-use crate::command::context::NodeCommands;
-use crate::logging::OrLog;
-use crate::process::control::Report;
-use crate::process::notice::{Notice, OutputLine};
-use crate::process::output::LogFile;
-use crate::stalls::Stopwatch;
-use crate::supervisor::SupervisedProgram;
-use crate::supervisor::ready::{Ready, check_url, host_of, open_ports};
 
 /// The interval between checks of a node, and the timeout of each check.
 const CHECK_INTERVAL: Duration = Duration::from_millis(250);
@@ -375,7 +372,7 @@ impl LiveWorld {
             self.pump(self.clock.now() + POLL);
             self.check_start(interrupted)?;
             let Some(result) = job.result() else { continue };
-            log(&self.config.dir.join("setup.log"), self.clock, "setup", &result);
+            log_result(&self.config.dir.join("setup.log"), self.clock, "setup", &result);
             let reason =
                 |error| format!("the cluster was not set up within {:.0} s: {error}", timeout.as_secs_f64());
             return result
@@ -412,18 +409,6 @@ pub(super) fn health_condition(context: NodeContext<'_>) -> Option<NodeCondition
         None if context.container()?.has_foreign_check() && !context.is_awaited() => None,
         None => context.container()?.health_command().map(NodeCondition::Command),
     }
-}
-
-/// Appends the result of a command to a log. A full disk must not stop the run.
-pub(super) fn log(path: &Path, clock: Clock, what: &str, result: &JobResult) {
-    let (Ok(text) | Err(text)) = result;
-    match result {
-        Ok(_) => tracing::info!("{what} succeeded"),
-        Err(error) => tracing::warn!("{what} failed: {error}"),
-    }
-    let entry =
-        format!("{}{what}\n{text:.65000}", crate::supervisor::SUPERVISOR_PREFIX).trim_end().to_owned() + "\n";
-    LogFile::append(path, Some(clock)).map(|mut file| file.write(entry.as_bytes())).or_log(path.display());
 }
 
 #[cfg(test)]

@@ -8,14 +8,15 @@ use rashomon_core::{DataOutside, DiskKind, NodeId, Seed, Time, WorldError};
 use rashomon_disk::{Control, Crash, Event, UserId};
 use rashomon_linux::namespace::own_mounts;
 use rashomon_linux::tree;
+use rashomon_process::doing;
+use rashomon_process::logging::OrLog;
+use rashomon_process::machine::Pending;
+use rashomon_process::notice::Notice;
+use rashomon_sandbox::disk::{Disk, FileSystem};
 use rashomon_system_file::secrets;
 use tokio::sync::mpsc::error::TrySendError;
 
-use super::{LiveWorld, doing};
-use crate::disk::{Disk, FileSystem};
-use crate::logging::OrLog;
-use crate::process::machine::Pending;
-use crate::process::notice::Notice;
+use super::LiveWorld;
 
 /// A disk that is losing its unsynced data, and is then mounted again.
 #[derive(Debug)]

@@ -5,22 +5,21 @@
 //! waits for the copy. The files at the end of the run are copied in the same way.
 
 use std::collections::VecDeque;
-use std::fs;
-use std::io;
 use std::os::unix::fs::{FileExt, MetadataExt};
 use std::path::{Path, PathBuf};
 use std::thread::{Builder, JoinHandle};
+use std::{fs, io};
 
 use rashomon_core::{NodeId, Time};
 use rashomon_disk::{Control, Crash};
+use rashomon_process::logging::OrLog;
+use rashomon_process::machine::Machine;
+use rashomon_sandbox::disk::snapshot;
+use rashomon_sandbox::redactor::UNMASKED_COPY;
 use rashomon_system_file::secrets;
 use serde_json::json;
 
 use super::LiveWorld;
-use super::redactor::UNMASKED_COPY;
-use crate::disk::snapshot;
-use crate::logging::OrLog;
-use crate::process::machine::Machine;
 
 /// Maximum size of all copies of a node's files, in bytes.
 const MAX_BYTES: u64 = 256 << 20;

@@ -8,11 +8,12 @@ use rashomon_core::{
     NodeId, Skew, TraceEvent, WorldError,
 };
 use rashomon_linux::tree;
+use rashomon_node::lose_unsynced;
+use rashomon_process::control::Order;
+use rashomon_process::doing;
+use rashomon_process::logging::OrLog;
 
-use super::{LiveWorld, doing};
-use crate::logging::OrLog;
-use crate::process::control::Order;
-use crate::reference_node::wal;
+use super::LiveWorld;
 
 /// How long the nodes may take to acknowledge a new setting of their disk or clock.
 const SETTING_TIMEOUT: Duration = Duration::from_secs(1);
@@ -84,7 +85,7 @@ impl FaultActions for LiveWorld {
         } else if self.config.program.is_some() {
             self.power_off_disk(node)?;
         } else {
-            killed.lost_bytes = wal::lose_unsynced(&log, &mut self.power_failures)
+            killed.lost_bytes = lose_unsynced(&log, &mut self.power_failures)
                 .map_err(doing(format!("making the power of {node} fail")))?;
             // Lost bytes show that the failure interrupted a sync. If the process was paused, the sync does
             // not count as slow, because the process may not have received the slow-disk setting.

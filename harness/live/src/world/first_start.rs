@@ -8,12 +8,13 @@ use std::sync::atomic::AtomicBool;
 use std::time::Duration;
 
 use rashomon_core::{Deadline, NodeId, Time, World, WorldError};
+use rashomon_process::doing;
+use rashomon_process::sockets::open_ports;
 use rashomon_system_file::NodeContext;
 
+use super::LiveWorld;
 use super::deployment::health_condition;
 use super::progress::Progress;
-use super::{LiveWorld, doing};
-use crate::supervisor::ready::open_ports;
 
 /// While nodes make progress, their start timeout is extended, up to this multiple of the timeout.
 const MAX_EXTENSION: u32 = 5;

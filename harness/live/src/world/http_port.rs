@@ -7,14 +7,14 @@ use std::sync::atomic::AtomicBool;
 use std::time::Duration;
 
 use rashomon_adapters::{ClientProtocol, secrets};
+use rashomon_clients::AnyServer;
 use rashomon_core::{Diagnostics, NodeId, WorldError};
+use rashomon_process::job::{Job, JobResult};
+use rashomon_sandbox::probe::probe;
 use rashomon_system_file::NodeContext;
 
 use super::LiveWorld;
-use super::job::{Job, JobResult};
 use super::progress::Progress;
-use crate::clients::AnyServer;
-use crate::supervisor::ready::probe;
 
 /// Once a port answers, how long to keep waiting for a port that is more likely to be the application's. A
 /// port for metrics often opens first.

@@ -9,11 +9,11 @@ use std::{fs, io};
 use rashomon_core::{FabricKind, Link, NodeId, Time};
 use rashomon_linux::refusals::Refusals;
 use rashomon_linux::{nftables, tun};
+use rashomon_process::logging::OrLog;
+use rashomon_process::machine::Machine;
 use rashomon_system_file::{SharedPorts, shared_ports};
 
 use super::LiveWorld;
-use crate::logging::OrLog;
-use crate::process::machine::Machine;
 
 /// The shortest time between two looks at the ports.
 const INTERVAL: Duration = Duration::from_millis(500);

@@ -14,13 +14,11 @@ mod node;
 mod points;
 mod processes;
 mod progress;
-pub(crate) mod redactor;
 mod shared;
 mod usage;
 
 mod commands;
 mod deployment;
-mod job;
 mod operational;
 mod preempt;
 mod published;
@@ -36,12 +34,23 @@ use std::thread::JoinHandle;
 use std::time::Duration;
 
 use rashomon_adapters::SharedState;
-use rashomon_core::switch::LinkCounts;
+use rashomon_clients::{AnyServer, ClientEnvironment, ClientPool};
 use rashomon_core::{
     ActiveClock, Breakpoints, Call, Connections, Deadline, Diagnostics, Disruption, Event, FabricKind,
-    FaultId, FaultKind, FaultRecord, Impact, Instrumentation, Link, MembershipChange, NodeId, Rng,
+    FaultId, FaultKind, FaultRecord, Impact, Instrumentation, MembershipChange, NodeId, Rng, Seed,
     Supervision, Time, UserTests, World, WorldError,
 };
+use rashomon_net::connections::Tracker;
+use rashomon_net::fabric::{self, Fabric, FrameTrap, Traffic};
+use rashomon_net::presence::Presence;
+use rashomon_process::clock::Clock;
+use rashomon_process::logging::OrLog;
+use rashomon_process::machine::Machine;
+use rashomon_process::notice::{Notice, Notices};
+use rashomon_process::stalls::StallMonitor;
+use rashomon_process::{doing, job};
+use rashomon_sandbox::log_watch::LogFindings;
+use rashomon_sandbox::redactor::Redactor;
 use rashomon_system_file::{MAX_NODES, NodeAddresses, NodeContext};
 use tokio::runtime::{Builder, Runtime};
 use tokio::sync::mpsc::{Receiver, channel};
@@ -49,20 +58,9 @@ use tokio::sync::oneshot;
 use tokio::task::yield_now;
 use tokio::time::timeout;
 
-use crate::clients::{AnyServer, ClientEnvironment, ClientPool};
-use crate::clock::Clock;
 use crate::config::Config;
-use crate::logging::OrLog;
-use crate::net::fabric::{self, Fabric, Traffic};
-use crate::net::presence::Presence;
-use crate::net::tun::MachineCounters;
-use crate::process::control::NodeCounters;
-use crate::process::log_watch::LogFindings;
-use crate::process::machine::Machine;
-use crate::process::notice::{Notice, Notices};
-use crate::stalls::StallMonitor;
+use crate::statistics::Statistics;
 use node::NodeState;
-use redactor::Redactor;
 
 /// Capacity of the notice channel.
 const MAX_NOTICES: usize = 64 * 1024;
@@ -125,7 +123,7 @@ pub struct LiveWorld {
     localhosts: localhost::Localhosts,
     port_forwarder: Option<job::Job>,
     suite: suite::Suite,
-    name_server: Option<crate::net::names::Server>,
+    name_server: Option<rashomon_net::names::Server>,
     /// A container that exited with status 0, and its role, for which `once` is not set. `check_jobs` then
     /// returns an error that asks whether it is a one-off job.
     possible_job: Option<(NodeId, String)>,
@@ -145,31 +143,6 @@ pub struct LiveWorld {
     reports_events: bool,
     /// How long a node may take to get ready again, once all faults are healed.
     restart_timeout: Duration,
-}
-
-/// Statistics of the network and the nodes.
-#[derive(Clone, Debug, Default)]
-pub struct Network {
-    /// For each link, how many messages were sent, delivered, dropped and so on. `kernel_dropped` counts
-    /// messages that the kernel dropped because a buffer was full, on the way to the switch or at the
-    /// receiver. They do not count as delivered.
-    pub links: BTreeMap<Link, LinkCounts>,
-    /// The counters that each node has reported, summed over its restarts. A process that was killed may have
-    /// counted a little more than it had reported.
-    pub nodes: BTreeMap<NodeId, NodeCounters>,
-    /// How often the process of each node was started.
-    pub starts: BTreeMap<NodeId, u64>,
-    /// The kernel's drop counters for each machine that has a network of its own.
-    pub machines: BTreeMap<NodeId, MachineCounters>,
-    /// Messages dropped because their sender or receiver is not an endpoint of the run.
-    pub strays: u64,
-    /// Requests to Maelstrom's services, and their replies, in a world that has them.
-    pub service_messages: Option<u64>,
-}
-
-/// Adds context to an I/O error.
-pub(crate) fn doing(context: impl Into<String>) -> impl FnOnce(io::Error) -> WorldError {
-    move |source| WorldError::Io { context: context.into(), source }
 }
 
 impl LiveWorld {
@@ -240,7 +213,19 @@ impl LiveWorld {
         let clients_machine = Arc::new(machine(NodeId::CLIENTS)?);
         let presence = Arc::new(nodes.iter().map(|node| (*node, Presence::default())).collect());
         let (notices_sender, notices) = channel(MAX_NOTICES);
-        let settings = fabric::Settings::new(&config, clock, Arc::clone(&presence), notices_sender.clone());
+        let settings = fabric::Settings {
+            tracker: config.tracked_roles.clone().map(Tracker::new),
+            notices: notices_sender.clone(),
+            tcp_retries: config.program.as_ref().and_then(|program| program.tcp_retries),
+            presence: Arc::clone(&presence),
+            // The addresses do not depend on the run's seed, because two runs with the same seed may overlap.
+            addresses: Seed(config.run.0).split("network").split_number(std::process::id().into()),
+            decisions: config.seed.split("switch"),
+            clock,
+            tracer: config.tracer.clone(),
+            trap: config.reference.as_ref().map(|(system, roles)| FrameTrap::new(system, roles.clone())),
+            packets: config.keep_packets.then(|| config.dir.join("packets.pcapng")),
+        };
         let fabric = fabric::connect(config.fabric, &machines, &clients_machine, settings);
         let fabric = fabric.map_err(doing(format!("starting the {} network", config.fabric)))?;
         let ips = fabric.addresses().ips(&nodes);
@@ -351,10 +336,10 @@ impl LiveWorld {
     }
 
     /// The statistics of the network and the nodes so far.
-    pub fn network(&mut self) -> Result<Network, WorldError> {
+    pub fn network(&mut self) -> Result<Statistics, WorldError> {
         let traffic = self.fabric.traffic().map_err(doing("reading the counters of the network"))?;
         let Traffic { links, machines, strays } = traffic;
-        Ok(Network {
+        Ok(Statistics {
             links,
             machines,
             nodes: self.states.values().map(|state| (state.node, state.syncs.counters())).collect(),
@@ -364,12 +349,12 @@ impl LiveWorld {
                 .map(|state| (state.node, state.startup.incarnation().into()))
                 .collect(),
             strays,
-            ..Network::default()
+            ..Statistics::default()
         })
     }
 
     /// Ends every process, and returns the statistics of the whole run.
-    pub fn shutdown(&mut self) -> Result<Network, WorldError> {
+    pub fn shutdown(&mut self) -> Result<Statistics, WorldError> {
         // A node that does not answer keeps the counters that it reported before.
         self.ping(LAST_COUNTERS);
         self.heal_external();
@@ -399,7 +384,7 @@ impl LiveWorld {
         std::thread::scope(|scope| {
             // The thread ends when the sender is dropped.
             let (_sender, ended) = oneshot::channel::<()>();
-            let run = crate::logging::inherit(move || drop(runtime.block_on(ended)));
+            let run = rashomon_process::logging::inherit(move || drop(runtime.block_on(ended)));
             let thread = std::thread::Builder::new().name("clients".to_owned());
             thread.spawn_scoped(scope, run).map_err(doing("starting the thread of the clients"))?;
             self.await_power_failures()?;

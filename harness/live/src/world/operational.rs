@@ -13,14 +13,15 @@ use rashomon_core::{
     Counter, Diagnostics, Event, FaultActions, FaultId, FaultKind, Impact, NodeId, Time, WorldError,
 };
 use rashomon_linux::tree;
+use rashomon_process::control::Order;
+use rashomon_process::doing;
+use rashomon_process::logging::OrLog;
+use rashomon_sandbox::context::NodeCommands;
+use rashomon_sandbox::disk::damage::Damage;
 use rashomon_system_file::NodeContext;
 use rustix::process::Signal;
 
-use super::{LiveWorld, doing};
-use crate::command::context::NodeCommands;
-use crate::disk::damage::Damage;
-use crate::logging::OrLog;
-use crate::process::control::Order;
+use super::LiveWorld;
 
 /// How long a node serves before a rolling restart stops the next one.
 const ROLLING_PAUSE: Duration = Duration::from_millis(500);

@@ -5,9 +5,10 @@ use std::sync::atomic::AtomicBool;
 
 use rashomon_core::{Breakpoint, CrashPoint, Event, FaultActions, NodeId, NodePhase, Point, WorldError};
 use rashomon_disk::{Class, Pattern, Phase};
+use rashomon_process::doing;
 
+use super::LiveWorld;
 use super::processes::RESTART_DELAY;
-use super::{LiveWorld, doing};
 
 impl LiveWorld {
     pub(super) fn arm(&mut self, breakpoints: &[Breakpoint]) -> Result<(), WorldError> {

@@ -1,10 +1,9 @@
 //! Sends the fault `preempt` to supervisors, and collects the calls that they hold.
 
 use rashomon_core::{Counter, FaultId, HeldCall, NodeId};
+use rashomon_process::control::{Order, Preemption};
 
 use super::LiveWorld;
-use crate::process::control::Order;
-use crate::supervisor::Preemption;
 
 /// Maximum number of held calls that are kept for one fault. The oldest are dropped first.
 const MAX_HELD: usize = 10_000;

@@ -10,15 +10,16 @@ use rashomon_core::{
     ProcessExit, Time, TraceEvent, WorldError,
 };
 use rashomon_disk::Control;
+use rashomon_process::control::{Order, Report};
+use rashomon_process::doing;
+use rashomon_process::lifecycle::ProcessState;
+use rashomon_process::logging::OrLog;
+use rashomon_process::notice::{Notice, OutputLine};
+use rashomon_sandbox::node_process::NodeProcess;
 use rashomon_system_file::{CommandTemplate, NodeContext, Restart, describe, fatal_signal};
 
+use super::LiveWorld;
 use super::node::NodeState;
-use super::{LiveWorld, doing};
-use crate::logging::OrLog;
-use crate::process::NodeProcess;
-use crate::process::control::{Order, Report};
-use crate::process::lifecycle::ProcessState;
-use crate::process::notice::{Notice, OutputLine};
 
 /// The pause before a program that has exited is started again.
 pub(super) const RESTART_DELAY: Duration = Duration::from_millis(200);

@@ -7,10 +7,10 @@ use std::time::Duration;
 use rashomon_core::{ActiveClock, NodeId, Time};
 use rashomon_linux::tree;
 use rashomon_linux::usage::{cpu_time, written_bytes};
+use rashomon_process::output::SUPERVISOR_PREFIX;
 use regex_lite::Regex;
 
 use super::node::NodeState;
-use crate::supervisor::SUPERVISOR_PREFIX;
 
 const SAMPLE_INTERVAL: Duration = Duration::from_millis(500);
 /// A node is busy if it uses more than this share of a CPU. A program that only polls for a dependency uses

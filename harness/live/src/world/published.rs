@@ -9,13 +9,13 @@ use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use rashomon_core::FabricKind;
+use rashomon_process::job::Job;
+use rashomon_process::logging::OrLog;
 use tokio::io::copy_bidirectional;
 use tokio::net::{TcpListener, TcpStream};
 use tokio::time::sleep;
 
 use super::LiveWorld;
-use super::job::Job;
-use crate::logging::OrLog;
 
 const POLL: Duration = Duration::from_millis(50);
 

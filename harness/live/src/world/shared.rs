@@ -13,12 +13,13 @@ use std::sync::{Arc, Mutex};
 use rashomon_core::{FaultActions, NodeId, WorldError};
 use rashomon_disk::Control;
 use rashomon_linux::mount::{HARMLESS, attach, bind, clone_tree, mount_private};
+use rashomon_process::doing;
+use rashomon_process::machine::{Isolation, Machine};
+use rashomon_sandbox::context::NodeCommands;
+use rashomon_sandbox::disk::{Disk, FileSystem, damage, unmount_when_unused};
 use rashomon_system_file::{NodeContext, Program, SHARED};
 
-use super::{LiveWorld, doing};
-use crate::command::context::NodeCommands;
-use crate::disk::{Disk, FileSystem, damage, unmount_when_unused};
-use crate::process::machine::{Isolation, Machine};
+use super::LiveWorld;
 
 /// The disk of `{shared}`, in a run whose nodes have disks.
 #[derive(Debug)]

@@ -4,17 +4,14 @@ use std::io;
 use std::sync::mpsc::Sender;
 
 use rashomon_core::{NodeId, TestCommand, TestFailure};
+use rashomon_process::job::{Job, JobResult, log_result};
+use rashomon_sandbox::command::{Processes, Task};
+use rashomon_sandbox::line::CommandLine;
+use rashomon_sandbox::log_watch::LogWatch;
+use rashomon_sandbox::{container, sdk};
 use rashomon_system_file::{CommandTemplate, NodeContext};
 
 use super::LiveWorld;
-use super::deployment::log;
-use super::job::{Job, JobResult};
-use crate::command::Task;
-use crate::command::line::CommandLine;
-use crate::command::task::Processes;
-use crate::container;
-use crate::process::log_watch::LogWatch;
-use crate::process::sdk;
 
 /// The host name in the container of the tests.
 pub(super) const HOST_NAME: &str = "tests";
@@ -71,7 +68,7 @@ impl LiveWorld {
         let (reader, running) = output.follow(&self.clients_machine, &line, self.notices_sender.clone())?;
         self.threads.retain(|thread| !thread.is_finished());
         self.threads.push(reader);
-        line.sdk = Some(sdk::path(&folder, self.suite.starts, &line));
+        line.sdk = Some(line.sdk_path(&folder, self.suite.starts));
 
         let mut task = Task::new(line, &template.place, &self.config.executable);
         if suite.role.is_some() {
@@ -86,7 +83,7 @@ impl LiveWorld {
                 Ok(output) => ("passed", output),
                 Err(failure) => (failure.ending.as_str(), &failure.output),
             };
-            log(&file, clock, &format!("{command} {ending}"), &Ok(output.clone()));
+            log_result(&file, clock, &format!("{command} {ending}"), &Ok(output.clone()));
             Ok(result.map(drop))
         });
         self.suite.running = Some((command, job, running));

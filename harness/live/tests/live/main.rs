@@ -38,7 +38,7 @@ type Test = (&'static str, fn(), &'static [fn() -> Result<(), String>]);
 
 fn main() -> ExitCode {
     if let Some(subprocess) = Subprocess::requested() {
-        let result = subprocess.run().inspect_err(|error| eprintln!("{error}"));
+        let result = rashomon_live::run_subprocess(&subprocess).inspect_err(|error| eprintln!("{error}"));
         return result.map_or(ExitCode::FAILURE, |()| ExitCode::SUCCESS);
     }
     let arguments: Vec<String> = std::env::args().skip(1).collect();

@@ -56,7 +56,7 @@ fn add_log_findings(logs: BTreeMap<NodeId, LogFindings>, record: &mut Record) {
 }
 
 /// Converts the counters of real processes to their stored form.
-fn report(counts: rashomon_live::Network) -> Finished {
+fn report(counts: rashomon_live::Statistics) -> Finished {
     let starts = counts.starts;
     let machines = counts.machines;
     let nodes = counts

@@ -11,18 +11,17 @@ use std::path::PathBuf;
 use std::sync::Arc;
 
 use rashomon_core::{NodeId, Time};
+use rashomon_process::control::{Order, Preemption};
+use rashomon_process::job::Job;
+use rashomon_process::lifecycle::Lifecycle;
+use rashomon_process::machine::Machine;
+use rashomon_sandbox::log_watch::LogWatch;
+use rashomon_sandbox::node_process::NodeProcess;
 use rashomon_system_file::Program;
 
 use super::evidence::Evidence;
-use super::job::Job;
 use super::operational::Stopping;
 use super::remote::{Agents, PodNode};
-use crate::process::NodeProcess;
-use crate::process::control::Order;
-use crate::process::lifecycle::Lifecycle;
-use crate::process::log_watch::LogWatch;
-use crate::process::machine::Machine;
-use crate::supervisor::Preemption;
 use membership::Membership;
 use orders::Orders;
 use startup::Startup;
@@ -48,7 +47,7 @@ pub(super) struct NodeState {
     /// Whether the node had no open port when it was ended for not getting ready.
     pub(super) was_stuck_in_start: bool,
     pub(super) watch: LogWatch,
-    /// The [stretch](crate::Tracer::stretch) of the trace that the process was last asked to record.
+    /// The [stretch](rashomon_process::trace::Tracer::stretch) of the trace that the process was last asked to record.
     pub(super) traced: Option<u64>,
     /// Checks whether the node is ready, and whether it leads.
     pub(super) checks: Option<Job>,

@@ -2,8 +2,7 @@
 //! orders have set.
 
 use rashomon_core::{Skew, Time, WallClock};
-
-use crate::process::control::ClockState;
+use rashomon_process::control::ClockState;
 
 #[derive(Debug, Default)]
 pub(crate) struct Orders {

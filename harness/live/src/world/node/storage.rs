@@ -4,13 +4,13 @@ use std::io;
 use std::sync::{Arc, Mutex};
 
 use rashomon_disk::Control;
+use rashomon_process::logging::OrLog;
+use rashomon_process::machine::Pending;
+use rashomon_sandbox::container::root::Place;
+use rashomon_sandbox::disk::Disk;
+use rashomon_sandbox::disk::damage::Damage;
 
 use super::NodeState;
-use crate::container::root::Place;
-use crate::disk::Disk;
-use crate::disk::damage::Damage;
-use crate::logging::OrLog;
-use crate::process::machine::Pending;
 
 #[derive(Debug, Default)]
 pub(crate) struct Storage {

@@ -1,8 +1,7 @@
 //! The slow and failing syncs of a node, and the counters that show their effect.
 
 use rashomon_core::DurationRange;
-
-use crate::process::control::NodeCounters;
+use rashomon_process::control::NodeCounters;
 
 #[derive(Debug, Default)]
 pub(crate) struct Syncs {

@@ -6,12 +6,12 @@ use std::sync::atomic::AtomicBool;
 use std::time::Instant;
 
 use rashomon_core::{FaultKind, NodeId, WorldError};
+use rashomon_process::job::Job;
+use rashomon_remote::agent::{Agent, LEASE, Order, Target};
+use rashomon_remote::pods;
+use rashomon_sandbox::command::Processes;
 use rashomon_system_file::Launch;
 
-use crate::agent::{Agent, LEASE, Order, Target};
-use crate::command::task::Processes;
-use crate::pods;
-use crate::world::job::Job;
 use crate::world::{LiveWorld, POLL};
 
 /// What an agent is for.

@@ -4,10 +4,10 @@ use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
 
 use rashomon_core::{Counter, FaultId, NodeId};
+use rashomon_process::job::Job;
+use rashomon_remote::pods::{self, Pod};
 
-use crate::pods::{self, Pod};
 use crate::world::LiveWorld;
-use crate::world::job::Job;
 
 /// How long a refused eviction is repeated. A disruption budget learns late that a pod is ready again.
 const EVICTION_TIME: Duration = Duration::from_secs(15);

@@ -4,11 +4,11 @@ use std::time::Duration;
 
 use libc::{SIGINT, SIGKILL, SIGQUIT, SIGTERM};
 use rashomon_core::{EndCause, Event, JobsDone, NodeId, ProcessExit, Time, excerpt};
+use rashomon_process::lifecycle::ProcessState;
+use rashomon_remote::pods::{self, Ended, Pod, PodLog};
 use rashomon_system_file::{describe, fatal_signal};
 
 use super::pods::Container;
-use crate::pods::{self, Ended, Pod, PodLog};
-use crate::process::lifecycle::ProcessState;
 use crate::world::LiveWorld;
 
 /// A container is in a crash loop after this many failures that no active fault explains. The kubelet's

@@ -4,12 +4,13 @@ use std::collections::BTreeMap;
 use std::net::{IpAddr, ToSocketAddrs};
 
 use rashomon_core::{Disruption, EndCause, FaultId, Link, NodeId, WorldError};
+use rashomon_process::doing;
+use rashomon_process::lifecycle::ProcessState;
+use rashomon_process::logging::OrLog;
+use rashomon_remote::agent::Order;
 
 use super::agents::Purpose;
-use crate::agent::Order;
-use crate::logging::OrLog;
-use crate::process::lifecycle::ProcessState;
-use crate::world::{LiveWorld, doing};
+use crate::world::LiveWorld;
 
 /// An active partition. The receiver of each link drops the packets of its sender.
 #[derive(Debug)]

@@ -3,18 +3,19 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
+use rashomon_clients::{AnyServer, ClientEnvironment};
 use rashomon_core::{Event, FaultId, NodeId, Time, WorldError};
+use rashomon_process::control::Report;
+use rashomon_process::doing;
+use rashomon_process::lifecycle::ProcessState;
+use rashomon_process::logging::OrLog;
+use rashomon_remote::pods::{Latest, Pod, PodLog, Watch};
+use rashomon_sandbox::node_process::watch_lines;
 use rashomon_system_file::Pods;
 
 use super::evictions::Removal;
 use super::exits::Exits;
-use crate::clients::{AnyServer, ClientEnvironment};
-use crate::logging::OrLog;
-use crate::pods::{Latest, Pod, PodLog, Watch};
-use crate::process::control::Report;
-use crate::process::lifecycle::ProcessState;
-use crate::process::watch_lines;
-use crate::world::{LiveWorld, doing};
+use crate::world::LiveWorld;
 
 /// How long the world waits for Kubernetes while no container starts or ends. A back-off takes up to five
 /// minutes.

@@ -9,10 +9,10 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use rashomon_core::{Disruption, FaultId, NodeId};
+use rashomon_net::presence::Attempts;
+use rashomon_process::job::Job;
 
-use crate::net::presence::Attempts;
 use crate::world::LiveWorld;
-use crate::world::job::Job;
 
 const CHECK_INTERVAL: Duration = Duration::from_millis(200);
 

@@ -1,0 +1,20 @@
+//! The entry points of the subprocesses.
+
+use rashomon_process::subprocess::{Subprocess, SubprocessError, doing};
+use rashomon_remote::agent;
+use rashomon_sandbox::{container, disk, redactor, supervisor};
+
+/// Does the work of a subprocess. Call it from the main thread, before any other thread starts.
+pub fn run_subprocess(subprocess: &Subprocess) -> Result<(), SubprocessError> {
+    match subprocess {
+        Subprocess::Supervisor(config) => match supervisor::run(config)? {},
+        Subprocess::Pipes(config) => match supervisor::run_piped(config.as_deref())? {},
+        Subprocess::Disk(folder) => disk::serve(folder)?,
+        Subprocess::Redactor => redactor::run()?,
+        Subprocess::Container => container::enter(),
+        Subprocess::Exporter => container::export(),
+        Subprocess::Agent => agent::serve().map_err(doing("injecting faults"))?,
+        Subprocess::Standby => agent::stand_by().map_err(doing("waiting for agents"))?,
+    }
+    Ok(())
+}

@@ -1,0 +1,77 @@
+//! Holds the frames of a reference system at a breakpoint.
+
+use rashomon_core::{
+    AnySystem, Breakpoint, FaultId, Link, MessageTrap, Passage, Point, Roles, Time, TraceEvent,
+};
+use rashomon_process::frame;
+use rashomon_process::notice::{Notice, Notices};
+
+use crate::connections::{Outgoing, Route};
+
+/// Holds the messages of a reference system at breakpoints.
+#[derive(Debug)]
+pub struct FrameTrap {
+    system: AnySystem,
+    trap: MessageTrap<Vec<u8>>,
+    /// The packets that the forwarding thread must send or drop next, in order.
+    pub(super) outbox: Vec<Outgoing>,
+}
+
+impl FrameTrap {
+    /// A trap without breakpoints, for nodes with these roles.
+    pub fn new(system: &AnySystem, roles: Roles) -> FrameTrap {
+        FrameTrap { system: *system, trap: MessageTrap::new(roles), outbox: Vec::new() }
+    }
+
+    /// Decides where a packet with this datagram goes; `None` if the trap holds it. The world is notified
+    /// while the trap is locked, so that no notice is sent after its breakpoint was removed.
+    pub(super) fn route(
+        &mut self,
+        link: Link,
+        packet: &[u8],
+        datagram: &[u8],
+        notices: &Notices,
+    ) -> Option<Route> {
+        if self.trap.is_idle() {
+            return Some(Route::Forward);
+        }
+        let Ok(header) = frame::decode(datagram) else { return Some(Route::Forward) };
+        let kind = || {
+            let message = (self.system.messages.decode)(frame::payload(datagram));
+            message.as_ref().map(self.system.message_kind).unwrap_or_default()
+        };
+        match self.trap.route(link, header.incarnation, kind, || packet.to_vec()) {
+            Passage::Pass => Some(Route::Forward),
+            Passage::Drop => Some(Route::Drop),
+            Passage::Held => None,
+            Passage::Reached(node, point) => {
+                if notices.try_send(Notice::Message(node, Box::new(point))).is_err() {
+                    self.set_breakpoints(&[]);
+                }
+                None
+            }
+        }
+    }
+
+    /// Replaces the breakpoints, and releases the packets that no fault has claimed.
+    pub fn set_breakpoints(&mut self, breakpoints: &[Breakpoint]) {
+        let released = self.trap.set_breakpoints(breakpoints);
+        self.send(released, Route::Forward);
+    }
+
+    /// Drops the held packets for the crash `id`.
+    pub fn claim(&mut self, now: Time, id: FaultId) -> Option<TraceEvent> {
+        let (event, lost) = self.trap.claim(now, id)?;
+        self.send(lost, Route::Drop);
+        Some(event)
+    }
+
+    /// The message points seen so far, each with its count.
+    pub fn points(&self) -> Vec<(Point, u64)> {
+        self.trap.points()
+    }
+
+    fn send(&mut self, packets: Vec<(Link, Vec<u8>)>, route: Route) {
+        self.outbox.extend(packets.into_iter().map(|(link, packet)| Outgoing { link, packet, route }));
+    }
+}

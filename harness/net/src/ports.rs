@@ -1,0 +1,42 @@
+//! What the switch needs from a fabric.
+
+use std::fmt::Debug;
+use std::io;
+
+use rashomon_core::Link;
+use rashomon_process::poller::Poller;
+
+/// The sockets or devices through which messages reach the harness and leave it.
+pub(crate) trait Ports: Debug + Send + 'static {
+    /// Adds each port to a poller, with its number as the token.
+    fn register(&self, poller: &Poller) -> io::Result<()>;
+
+    /// Receives the next message that waits at a port.
+    fn receive(&mut self, port: usize, buffer: &mut [u8]) -> io::Result<Received>;
+
+    /// Passes a message to the receiver of its link.
+    fn send(&mut self, link: Link, message: &[u8]) -> io::Result<()>;
+
+    /// The data of a message that is a UDP datagram.
+    fn datagram(message: &[u8]) -> Option<&[u8]>;
+
+    /// Whether the receiver's process must handle this message, as opposed to its kernel alone. Only such
+    /// messages count as missed while a node is down.
+    fn needs_process(message: &[u8]) -> bool;
+
+    /// If the message accepts a TCP connection, returns the port on which its sender listens.
+    fn accepts(_message: &[u8]) -> Option<u16> {
+        None
+    }
+}
+
+/// The result of reading from a port.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Received {
+    /// A message of this link and length.
+    Message(Link, usize),
+    /// A message that is not between two endpoints of the run. It is dropped and counted.
+    Stray,
+    /// No message is waiting at the port.
+    Nothing,
+}

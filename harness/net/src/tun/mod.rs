@@ -1,0 +1,151 @@
+//! The `tun` network: a network of its own for every node, and the harness as the switch.
+//!
+//! The machine of each node has a network namespace with one interface, a TUN device that the harness holds.
+//! So programs run on it unchanged, and all of their packets pass the switch. The clients have a machine as
+//! well. No external command, bridge or traffic control is involved. When the harness ends, however it does,
+//! the kernel removes devices and namespaces.
+//!
+//! This needs root, or a user namespace and access to `/dev/net/tun`.
+
+mod access;
+mod counters;
+
+use std::collections::BTreeMap;
+use std::fs::File;
+use std::io::{self, Read, Write};
+use std::net::Ipv4Addr;
+
+use mio::Interest;
+use rashomon_core::{Link, NodeId};
+use rashomon_linux::{doing, namespace};
+use rashomon_process::logging::OrLog;
+use rashomon_process::machine::{Machine, Pending};
+use rashomon_process::poller::Poller;
+
+use crate::packet::Packet;
+use crate::ports::{Ports, Received};
+
+pub use access::{check, try_out};
+
+pub(crate) use counters::KernelCounters;
+pub use counters::MachineCounters;
+
+/// The harness's end of one network namespace: its TUN device, address and counters.
+#[derive(Debug)]
+pub(crate) struct Uplink {
+    address: Ipv4Addr,
+    device: File,
+    counters: KernelCounters,
+}
+
+/// Gives a machine a network of its own, in which it has this address.
+pub(crate) fn connect(machine: &Machine, address: Ipv4Addr) -> io::Result<Pending<Uplink>> {
+    machine.submit(move || {
+        namespace::enter_machine().map_err(doing("creating a network namespace"))?;
+        // If the harness runs in a container, a read-only mount covers `/proc/sys`. Elsewhere there is no
+        // such mount, so the error is ignored.
+        let _ = rustix::mount::unmount("/proc/sys", rustix::mount::UnmountFlags::DETACH);
+        // Disable IPv6, or the kernel would send IPv6 packets as soon as the device is up. The file is
+        // missing if the kernel has no IPv6.
+        std::fs::write("/proc/sys/net/ipv6/conf/all/disable_ipv6", "1").or_log("disabling IPv6");
+        // As in Docker, a program can still bind `::1`.
+        std::fs::write("/proc/sys/net/ipv6/conf/lo/disable_ipv6", "0").or_log("enabling the address ::1");
+        // Programs may use every port without root.
+        std::fs::write("/proc/sys/net/ipv4/ip_unprivileged_port_start", "0").or_log("allowing low ports");
+        Ok(Uplink {
+            address,
+            device: rashomon_linux::tun::create(address)?,
+            counters: KernelCounters::open()?,
+        })
+    })
+}
+
+/// Sets how often TCP retransmits a packet before it gives up. The machine must be [connected](connect), so
+/// that the setting applies only to its own namespace.
+pub(crate) fn set_retries(machine: &Machine, retries: u16) -> io::Result<()> {
+    machine.run(move || std::fs::write("/proc/sys/net/ipv4/tcp_retries2", retries.to_string()))
+}
+
+impl Uplink {
+    /// Returns an error unless the machine has sent a packet for this address.
+    fn expect_packet_for(&mut self, address: Ipv4Addr) -> io::Result<()> {
+        let mut buffer = [0; 2048];
+        loop {
+            let count = self.device.read(&mut buffer)?;
+            if Packet::parse(&buffer[..count]).is_some_and(|packet| packet.destination == address) {
+                return Ok(());
+            }
+        }
+    }
+}
+
+/// The devices of all endpoints.
+#[derive(Debug)]
+pub(crate) struct Tun {
+    devices: Vec<(NodeId, Ipv4Addr, File)>,
+    /// The position of the device with this address.
+    by_address: BTreeMap<Ipv4Addr, usize>,
+    by_node: BTreeMap<NodeId, usize>,
+}
+
+impl Tun {
+    /// Connects the networks of these endpoints. Also returns each network's kernel counters.
+    pub(crate) fn new(uplinks: Vec<(NodeId, Uplink)>) -> (Tun, BTreeMap<NodeId, KernelCounters>) {
+        let mut tun = Tun { devices: Vec::new(), by_address: BTreeMap::new(), by_node: BTreeMap::new() };
+        let mut counters = BTreeMap::new();
+        for (node, uplink) in uplinks {
+            tun.by_address.insert(uplink.address, tun.devices.len());
+            tun.by_node.insert(node, tun.devices.len());
+            tun.devices.push((node, uplink.address, uplink.device));
+            counters.insert(node, uplink.counters);
+        }
+        (tun, counters)
+    }
+
+    /// The link of a packet that came from this device. `None` if it is not for another endpoint.
+    fn link(&self, device: usize, packet: &[u8]) -> Option<Link> {
+        let packet = Packet::parse(packet)?;
+        let (from, address, _) = &self.devices[device];
+        let to = *self.by_address.get(&packet.destination)?;
+        (packet.source == *address && to != device).then(|| Link { from: *from, to: self.devices[to].0 })
+    }
+}
+
+impl Ports for Tun {
+    fn register(&self, poller: &Poller) -> io::Result<()> {
+        (0..)
+            .zip(&self.devices)
+            .try_for_each(|(token, (.., device))| poller.add(device, token, Interest::READABLE))
+    }
+
+    fn receive(&mut self, port: usize, buffer: &mut [u8]) -> io::Result<Received> {
+        loop {
+            return match (&self.devices[port].2).read(buffer) {
+                Ok(count) => Ok(match self.link(port, &buffer[..count]) {
+                    Some(link) => Received::Message(link, count),
+                    None => Received::Stray,
+                }),
+                Err(error) if error.kind() == io::ErrorKind::WouldBlock => Ok(Received::Nothing),
+                Err(error) if error.kind() == io::ErrorKind::Interrupted => continue,
+                Err(error) => Err(error),
+            };
+        }
+    }
+
+    fn send(&mut self, link: Link, message: &[u8]) -> io::Result<()> {
+        (&self.devices[self.by_node[&link.to]].2).write(message).map(|_| ())
+    }
+
+    fn datagram(message: &[u8]) -> Option<&[u8]> {
+        Packet::parse(message)?.datagram()
+    }
+
+    fn accepts(message: &[u8]) -> Option<u16> {
+        Packet::parse(message)?.accepting_port()
+    }
+
+    fn needs_process(message: &[u8]) -> bool {
+        // A damaged packet may no longer parse.
+        Packet::parse(message).is_some_and(|packet| packet.needs_process())
+    }
+}

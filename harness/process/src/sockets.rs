@@ -1,0 +1,46 @@
+//! The listening sockets that `/proc` shows.
+
+use std::collections::BTreeSet;
+use std::fs;
+use std::io;
+use std::path::{Path, PathBuf};
+
+use procfs_core::net::{TcpNetEntries, TcpNetEntry, TcpState};
+use procfs_core::{ExplicitSystemInfo, FromReadSI};
+use rashomon_linux::tree;
+
+/// The parser of socket tables uses only the byte order.
+pub const SYSTEM: ExplicitSystemInfo = ExplicitSystemInfo {
+    boot_time_secs: 0,
+    ticks_per_second: 0,
+    page_size: 0,
+    is_little_endian: cfg!(target_endian = "little"),
+};
+
+/// The TCP ports in the network of this thread that accept connections from other machines.
+pub fn open_ports() -> BTreeSet<u16> {
+    let addresses = listeners("/proc/thread-self").into_iter().map(|socket| socket.local_address);
+    let open = addresses.filter(|address| !address.ip().to_canonical().is_loopback());
+    open.map(|address| address.port()).collect()
+}
+
+/// Whether a process below this supervisor listens on a TCP port, or cannot be inspected. Unlike
+/// [`open_ports`], this also works for nodes that share a network.
+pub fn may_listen(supervisor: i32) -> bool {
+    let Ok(processes) = tree::descendants(supervisor) else { return true };
+    processes.into_iter().any(|pid| listens(pid).unwrap_or(true))
+}
+
+fn listens(pid: i32) -> io::Result<bool> {
+    let files = fs::read_dir(format!("/proc/{pid}/fd"))?.map(|entry| fs::read_link(entry?.path()));
+    let files: BTreeSet<PathBuf> = files.collect::<io::Result<_>>()?;
+    let is_own = |socket: &TcpNetEntry| files.contains(Path::new(&format!("socket:[{}]", socket.inode)));
+    Ok(listeners(&format!("/proc/{pid}")).iter().any(is_own))
+}
+
+/// The listening TCP sockets in the network of the process or thread that has this folder in `/proc`.
+fn listeners(folder: &str) -> Vec<TcpNetEntry> {
+    let table = |name| TcpNetEntries::from_file(format!("{folder}/net/{name}"), &SYSTEM).ok();
+    let sockets = ["tcp", "tcp6"].into_iter().filter_map(table).flat_map(|table| table.0);
+    sockets.filter(|socket| socket.state == TcpState::Listen).collect()
+}

@@ -1,0 +1,17 @@
+//! The process that serves a FUSE disk.
+
+use std::io;
+use std::path::Path;
+
+use rashomon_process::subprocess::{SubprocessError, doing};
+use rashomon_system_file::secrets;
+
+use super::SECRETS;
+
+/// The entry point of the process that serves a disk.
+pub fn serve(folder: &Path) -> Result<(), SubprocessError> {
+    secrets::import(&std::env::var(SECRETS).unwrap_or_default())
+        .map_err(io::Error::other)
+        .and_then(|()| rashomon_disk::serve(folder, secrets::redact))
+        .map_err(doing("serving a disk"))
+}
