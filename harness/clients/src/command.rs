@@ -34,7 +34,7 @@ use tokio::net::unix::pipe::{Receiver, Sender};
 use tokio::sync::Semaphore;
 use tokio::time::{sleep, timeout};
 
-use crate::{Tried, unsent};
+use crate::attempt::{Tried, unsent};
 
 /// Maximum number of client processes per node whose reply is overdue. Beyond that, the oldest is killed. No
 /// request waits for such a process, since that would look like an outage of the node.

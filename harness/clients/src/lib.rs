@@ -12,6 +12,7 @@
 
 #![forbid(unsafe_code)]
 
+mod attempt;
 mod command;
 mod ports;
 mod trace;
@@ -26,7 +27,6 @@ use std::net::SocketAddrV4;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, OnceLock, PoisonError};
 use std::task::{Context, Waker};
-use std::time::Duration;
 
 use rashomon_adapters::{
     Adapter, ClientProtocol, Endpoint, HTTP_HOST, HTTP_PORT, SharedState, Template, TimeLeft, json_lines,
@@ -34,7 +34,7 @@ use rashomon_adapters::{
 };
 use rashomon_core::client::{Attempt, Attempts, Outcome, Policy, Step};
 use rashomon_core::rpc::{Body, ErrorCode, RpcError};
-use rashomon_core::{ActiveClock, Call, ClientConnection, NodeId, Reason, ReasonKind, Time};
+use rashomon_core::{ActiveClock, Call, ClientConnection, NodeId, Reason, Time};
 use rashomon_net::fabric::Connector;
 use rashomon_net::presence::Presence;
 use rashomon_process::clock::Clock;
@@ -46,6 +46,7 @@ use rashomon_system_file::NodeContext;
 use tokio::runtime::Handle;
 use tokio::time::sleep;
 
+use attempt::{Tried, unsent};
 use command::CommandClient;
 use ports::Ports;
 use trace::TracedAttempt;
@@ -175,26 +176,6 @@ impl AnyServer {
             AnyServer::Command(_) => {}
         }
     }
-}
-
-/// An attempt that has ended.
-struct Tried {
-    attempt: Attempt,
-    /// The time that a client program needed to start, which does not count towards the timeout.
-    start_time: Duration,
-    /// Whether the client has lost the copy of the client program that had served it.
-    has_lost_copy: bool,
-}
-
-impl From<Attempt> for Tried {
-    fn from(attempt: Attempt) -> Tried {
-        Tried { attempt, start_time: Duration::ZERO, has_lost_copy: false }
-    }
-}
-
-/// An attempt that has never left the harness.
-fn unsent(reason: &str) -> Attempt {
-    Attempt::Error(RpcError::new(ErrorCode::NodeNotFound, reason)).classified(ReasonKind::Unsent)
 }
 
 /// Runs the calls of all clients.

@@ -8,7 +8,7 @@ use rashomon_process::control::{MAX_LINE, Order, ProbeLine, Report};
 use rustix::io::Errno;
 use serde::Serialize;
 
-use crate::{NodeError, doing};
+use crate::error::{NodeError, doing};
 
 /// The pipes to the harness. Lines are sent in order, at the latest when the driver waits for input.
 #[derive(Debug)]

@@ -10,8 +10,8 @@ use mio::Waker;
 use rashomon_core::{DurationRange, Seed};
 use rashomon_process::control::{Report, report};
 
+use crate::error::{NodeError, doing};
 use crate::wal::{Log, Restored, WalError};
-use crate::{NodeError, doing};
 
 /// A change of the log, with a sequence number by which the main thread learns that the change is durable.
 #[derive(Debug)]

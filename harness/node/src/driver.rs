@@ -18,9 +18,9 @@ use rashomon_process::poller::Poller;
 
 use crate::console::Console;
 use crate::disk::Disk;
+use crate::error::{NodeError, doing};
 use crate::peers::Peers;
 use crate::server::{RequestLine, Server};
-use crate::{NodeError, doing};
 
 const DISK: u64 = 0;
 const STDIN: u64 = 1;

@@ -13,7 +13,7 @@ use rashomon_process::poller::Poller;
 use rashomon_process::subprocess::SubprocessError;
 use rustix::net::sockopt;
 
-use crate::{NodeError, doing};
+use crate::error::{NodeError, doing};
 
 /// Another node.
 #[derive(Debug)]

@@ -11,7 +11,7 @@ use rashomon_core::rpc::{Body, ErrorCode, RpcError};
 use rashomon_process::poller::Poller;
 use serde::Serialize;
 
-use crate::{NodeError, doing};
+use crate::error::{NodeError, doing};
 
 /// Maximum request length in bytes.
 const MAX_LINE: usize = 64 * 1024;

@@ -1,8 +1,8 @@
 //! The network backend of a run, called its fabric. It carries every message, and one [`Switch`] decides
 //! whether and when each message is delivered.
 //!
-//! There are two fabrics. The loopback [`Relay`] needs no privileges, and carries the messages between nodes
-//! of reference systems. With [`Tun`], every node has a network of its own, so it carries everything that any
+//! There are two fabrics. The loopback `Relay` needs no privileges, and carries the messages between nodes
+//! of reference systems. With `Tun`, every node has a network of its own, so it carries everything that any
 //! program sends.
 //!
 //! One thread forwards all messages.

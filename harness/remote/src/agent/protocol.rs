@@ -30,7 +30,7 @@ pub enum Target {
 #[derive(Clone, Debug, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Order {
-    /// Returns [`VERSION`].
+    /// Returns the version of this protocol.
     Version,
     /// Returns the user id of the processes.
     User(Target),

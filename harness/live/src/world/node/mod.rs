@@ -47,7 +47,8 @@ pub(super) struct NodeState {
     /// Whether the node had no open port when it was ended for not getting ready.
     pub(super) was_stuck_in_start: bool,
     pub(super) watch: LogWatch,
-    /// The [stretch](rashomon_process::trace::Tracer::stretch) of the trace that the process was last asked to record.
+    /// The [stretch](rashomon_process::trace::Tracer::stretch) of the trace that the process was last
+    /// asked to record.
     pub(super) traced: Option<u64>,
     /// Checks whether the node is ready, and whether it leads.
     pub(super) checks: Option<Job>,
