@@ -44,6 +44,12 @@ pub struct Lifecycle<P> {
     deadline: Deadline,
 }
 
+impl<P> Default for Lifecycle<P> {
+    fn default() -> Self {
+        Lifecycle::new()
+    }
+}
+
 impl<P> Lifecycle<P> {
     /// A node that was never started.
     pub fn new() -> Self {
