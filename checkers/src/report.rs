@@ -29,7 +29,7 @@ impl Report {
     /// A page that draws the history and its violation. It needs no other file.
     #[cfg(feature = "html")]
     pub fn html(&self) -> String {
-        use rashomon_results::report::{Parts, render_parts};
+        use rashomon_report::{Parts, render_parts};
         use rashomon_results::{Ended, RunVerdict, Totals};
 
         let mut totals = Totals::of(&self.history);

@@ -1,19 +1,16 @@
-//! The store of runs, and the output that is made from it.
+//! The store of runs, and the text that is made from it.
 //!
 //! A run is a folder ([`RunFolder`]) with its plan, its history, its faults and its [`RunVerdict`]. These are
-//! rendered as text ([`terminal`]) and as an offline page ([`report`]). The results of several runs are a
-//! [`Suite`], which is written for CI systems ([`junit`], [`markdown`]), and [`index`] lists all runs of a
-//! folder.
+//! rendered as text ([`terminal`]). The results of several runs are a [`Suite`], which is written for CI
+//! systems ([`junit`], [`markdown`]). The crate `rashomon-report` makes the HTML pages.
 //!
 //! This crate checks no histories. It only combines, shows and stores the verdicts of the checkers.
 
 mod model;
 pub mod store;
 
-mod html;
 mod text;
 
-pub use html::{index, report};
 pub use model::baseline::{Baseline, Change};
 pub use model::blame::Blame;
 pub use model::findings::{EntryInfo, FindingGroup, RunFinding, Status};
@@ -26,7 +23,7 @@ pub use model::verdict::{
     Coverage, Ended, MixSpan, Note, NoteKind, Overlap, RunInfo, RunVerdict, SeededBug, SeenBehaviour,
     ToleratedFailure, Totals, UsedImage,
 };
-pub use model::{assertions, comparison, logs, measurement, services, trials, untested, verdict};
+pub use model::{anomalies, faults, losses, plan, systems, trails, assertions, comparison, logs, measurement, services, trials, untested, verdict};
 pub use rashomon_core::{ErrorCount, ErrorTally};
 pub use store::{
     Finding, HistoryWriter, JudgedTimeline, LinkReport, Network, NodeReport, RecoveryWriter, RunFolder,
@@ -36,4 +33,4 @@ pub use text::describe::counted;
 pub use text::headline::{VERIFY_FAILED, cause, failed_test, headline, is_error, quotes};
 #[cfg(feature = "junit")]
 pub use text::junit;
-pub use text::{disruption, markdown, terminal};
+pub use text::{describe, disruption, markdown, terminal};

@@ -6,7 +6,7 @@
 "use strict";
 const fs = require("node:fs"), path = require("node:path"), vm = require("node:vm");
 
-const REPORT = "../../results/src/html/report";
+const REPORT = "../../report/src/run";
 const SCRIPTS = [
   `${REPORT}/base.js`, `${REPORT}/stepper/steps.js`, `${REPORT}/stepper/outline.js`, `${REPORT}/stepper/lanes.js`,
   "labels.js", "rows.js", "picture.js",

@@ -7,17 +7,19 @@ use crate::Blame;
 use crate::text::describe;
 
 /// The anomalies of one name that one checker found.
-pub(crate) struct Group<'a> {
-    pub(crate) checker: &'a str,
-    pub(crate) first: &'a Anomaly,
+pub struct Group<'a> {
+    /// The name of the checker.
+    pub checker: &'a str,
+    /// The first of these anomalies.
+    pub first: &'a Anomaly,
     /// The other anomalies of this name that the verdict describes.
-    pub(crate) others: Vec<&'a Anomaly>,
+    pub others: Vec<&'a Anomaly>,
     /// Number of anomalies found, including those that are not described.
-    pub(crate) count: u64,
+    pub count: u64,
 }
 
 /// The groups of a verdict, the worst first.
-pub(crate) fn groups(verdict: &Verdict) -> Vec<Group<'_>> {
+pub fn groups(verdict: &Verdict) -> Vec<Group<'_>> {
     let mut groups: Vec<Group<'_>> = Vec::new();
     for anomaly in &verdict.anomalies {
         match groups.iter_mut().find(|group| group.first.name == anomaly.name) {
@@ -57,7 +59,7 @@ pub(crate) fn rest(verdict: &Verdict, shown: usize) -> Option<String> {
 }
 
 /// When an anomaly became visible, if that is known.
-pub(crate) fn moment(anomaly: &Anomaly, history: &History) -> Option<Time> {
+pub fn moment(anomaly: &Anomaly, history: &History) -> Option<Time> {
     if let Some(blame) = Blame::of(anomaly) {
         return Some(blame.until);
     }

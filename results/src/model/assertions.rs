@@ -36,7 +36,6 @@ mod tests {
     use rashomon_core::AssertionStatus::{self, Held, NeverTrue, NotReached};
 
     use super::*;
-    use crate::html::index;
     use crate::text::markdown;
     use crate::{Ended, RunInfo, RunVerdict, Suite, Totals};
 
@@ -58,11 +57,7 @@ mod tests {
         assert_eq!(shards[1].never_held.len(), 2);
         let merged = Suite::merge(shards);
         assert_eq!(listed(&merged.never_held), ["sometimes \"<b>\" at kv.py:7 was never true"]);
-        let out = tempfile::tempdir().unwrap();
-        merged.write_beside_runs(out.path()).unwrap();
-        let page = std::fs::read_to_string(index::write(out.path()).unwrap()).unwrap();
-        for text in [page, markdown::render(&merged)] {
-            assert!(text.contains("&lt;b") && text.contains("kv.py:7 was never true"), "{text}");
-        }
+        let text = markdown::render(&merged);
+        assert!(text.contains("&lt;b") && text.contains("kv.py:7 was never true"), "{text}");
     }
 }

@@ -234,7 +234,7 @@ impl Baseline {
 
     /// For each earlier finding that has not occurred again: its label, its description, and the command
     /// that would show whether it is fixed.
-    pub(crate) fn gone(&self) -> impl Iterator<Item = (&'static str, String, Option<&str>)> {
+    pub fn gone(&self) -> impl Iterator<Item = (&'static str, String, Option<&str>)> {
         self.findings.iter().filter_map(|ComparedFinding { system, title, change, cases, .. }| {
             let (evidence, command) = match change {
                 Change::New | Change::StillThere => return None,

@@ -46,13 +46,13 @@ impl Blame {
     }
 
     /// The window in words: `between 4.012 s and 4.310 s`.
-    pub(crate) fn window(&self) -> String {
+    pub fn window(&self) -> String {
         let [from, until] = [self.from, self.until].map(instant);
         if from == until { format!("at {until}") } else { format!("between {from} and {until}") }
     }
 
     /// The held calls in words: ``thread 7 of n1 before `openat db`, for 140 ms from 4.012 s``.
-    pub(crate) fn held_calls(&self) -> impl Iterator<Item = String> {
+    pub fn held_calls(&self) -> impl Iterator<Item = String> {
         self.held.iter().map(|HeldCall { node, thread, call, file, from, until }| {
             let call = clean(format!("{call} {}", file.as_deref().unwrap_or_default()).trim_end(), 100);
             let length = span(until.since(*from));

@@ -68,7 +68,8 @@ pub enum Source {
 }
 
 impl Source {
-    pub(crate) fn name(self) -> &'static str {
+    /// The name that a report shows.
+    pub fn name(self) -> &'static str {
         match self {
             Source::Node => "log",
             Source::Client => "client",
@@ -85,9 +86,11 @@ impl Source {
 
 /// The moments around which lines are kept.
 #[derive(Debug, Default)]
-pub(crate) struct Focus {
-    pub(crate) anomalies: Vec<Time>,
-    pub(crate) faults: Vec<Time>,
+pub struct Focus {
+    /// The times of anomalies.
+    pub anomalies: Vec<Time>,
+    /// The times of faults.
+    pub faults: Vec<Time>,
 }
 
 /// Formats a log line with its timestamp and a line break. This is the inverse of [`split`].
@@ -108,7 +111,7 @@ pub fn split(line: &str) -> (Option<Time>, &str) {
 }
 
 /// Reads about `budget` bytes of the logs of a run.
-pub(crate) fn read(run: &Path, focus: &Focus, budget: usize) -> Vec<NodeLog> {
+pub fn read(run: &Path, focus: &Focus, budget: usize) -> Vec<NodeLog> {
     let size = |file: &str| run.join(file).metadata().map_or(0, |file| file.len());
     let entries = fs::read_dir(run.join("nodes")).into_iter().flatten().flatten();
     let mut nodes: Vec<NodeId> =

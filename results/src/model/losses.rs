@@ -11,7 +11,7 @@ const MAX_LISTED: usize = 8;
 
 /// The position of the crash to show for an anomaly, among those since its first suspect began. That is the
 /// last crash of the node that has failed, or else the first that lost data, or else the last.
-pub(crate) fn suspect(crashes: &[Crash], anomaly: &Anomaly, schedule: &Schedule) -> Option<usize> {
+pub fn suspect(crashes: &[Crash], anomaly: &Anomaly, schedule: &Schedule) -> Option<usize> {
     let blame = Blame::of(anomaly)?;
     let since = schedule.entries.iter().find(|entry| blame.suspects.contains(&entry.id))?.time;
     let mut suspected = (0..crashes.len()).filter(|at| (since..=blame.until).contains(&crashes[*at].time));

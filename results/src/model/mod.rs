@@ -1,23 +1,23 @@
 //! What a run showed: its verdict, faults and measurements, and the same for several runs together.
 
-pub(crate) mod anomalies;
+pub mod anomalies;
 pub mod assertions;
 pub(crate) mod blame;
 pub mod comparison;
 pub(crate) mod points;
-pub(crate) mod faults;
+pub mod faults;
 pub(crate) mod findings;
 pub mod logs;
-pub(crate) mod losses;
+pub mod losses;
 pub mod measurement;
-pub(crate) mod plan;
+pub mod plan;
 pub(crate) mod suite;
-pub(crate) mod systems;
+pub mod systems;
 pub(crate) mod baseline;
 mod earlier;
 pub(crate) mod shard;
 pub mod services;
-pub(crate) mod trails;
+pub mod trails;
 pub mod trials;
 pub mod untested;
 pub mod verdict;

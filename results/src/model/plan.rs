@@ -6,12 +6,13 @@ use crate::text::describe;
 
 /// A stored plan. A field that is missing or has another shape is not shown.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct PlanView<'a> {
+pub struct PlanView<'a> {
     plan: &'a Value,
 }
 
 impl<'a> PlanView<'a> {
-    pub(crate) fn new(plan: &'a Value) -> PlanView<'a> {
+    /// A view of the content of a `plan.json`.
+    pub fn new(plan: &'a Value) -> PlanView<'a> {
         PlanView { plan }
     }
 
@@ -23,31 +24,38 @@ impl<'a> PlanView<'a> {
         }
     }
 
-    pub(crate) fn system(self) -> Option<String> {
+    /// The name or the file of the system.
+    pub fn system(self) -> Option<String> {
         self.text("system")
     }
 
-    pub(crate) fn workload(self) -> Option<String> {
+    /// The name of the workload.
+    pub fn workload(self) -> Option<String> {
         self.text("workload")
     }
 
-    pub(crate) fn seed(self) -> Option<String> {
+    /// The seed, as text.
+    pub fn seed(self) -> Option<String> {
         self.text("seed")
     }
 
-    pub(crate) fn nodes(self) -> Option<u64> {
+    /// The number of nodes.
+    pub fn nodes(self) -> Option<u64> {
         self.plan.get("nodes").and_then(Value::as_u64)
     }
 
-    pub(crate) fn requests_per_second(self) -> Option<u32> {
+    /// The rate of all clients together; 0 is unlimited.
+    pub fn requests_per_second(self) -> Option<u32> {
         self.plan.get("rate")?.as_u64()?.try_into().ok()
     }
 
-    pub(crate) fn concurrency(self) -> Option<u64> {
+    /// The number of concurrent clients.
+    pub fn concurrency(self) -> Option<u64> {
         self.plan.get("concurrency").and_then(Value::as_u64).filter(|clients| *clients > 0)
     }
 
-    pub(crate) fn bugs(self) -> Option<String> {
+    /// The names of the seeded bugs, if there are any.
+    pub fn bugs(self) -> Option<String> {
         let bugs = self.plan.get("bugs")?.as_array()?;
         let names: Vec<String> =
             bugs.iter().filter_map(Value::as_str).map(|name| describe::clean(name, 60)).collect();
@@ -56,7 +64,7 @@ impl<'a> PlanView<'a> {
 
     /// The shell command that repeats the run. It is never shortened to fit, since a partial command would
     /// not run.
-    pub(crate) fn command(self) -> Option<String> {
+    pub fn command(self) -> Option<String> {
         self.plan.get("command")?.as_str().map(|command| describe::clean(command, 4096))
     }
 
@@ -82,7 +90,7 @@ impl<'a> PlanView<'a> {
     }
 
     /// The fields that matter to a reader, with their names.
-    pub(crate) fn rows(self) -> Vec<(&'static str, String)> {
+    pub fn rows(self) -> Vec<(&'static str, String)> {
         let fields = [
             ("system", self.system()),
             ("nodes", self.text("nodes")),

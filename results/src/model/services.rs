@@ -137,13 +137,14 @@ impl ServiceTable {
         }
     }
 
-    pub(crate) fn is_unobserved(&self, service: &str) -> bool {
+    /// Whether nothing has observed this service.
+    pub fn is_unobserved(&self, service: &str) -> bool {
         self.observer(service) == Some(Observed::No)
     }
 
     /// Formats how many services had a fault that took effect and that the test could notice: `2 of 7
     /// services checked`. `None` if there is only one service, or the table has no faults.
-    pub(crate) fn headline(&self) -> Option<String> {
+    pub fn headline(&self) -> Option<String> {
         let is_checked = |name: &&String| {
             self.observer(name) > Some(Observed::No)
                 && self.cells.iter().any(|cell| cell.service == **name && cell.has_effect())
@@ -154,7 +155,7 @@ impl ServiceTable {
     }
 
     /// Warnings about services whose faults no request or test has noticed, each as a label and a text.
-    pub(crate) fn gaps(&self) -> Vec<(&'static str, String)> {
+    pub fn gaps(&self) -> Vec<(&'static str, String)> {
         let mut gaps = Vec::new();
         for (observer, label, reason) in [
             (Observed::No, "not observed: ", "no request, health check or test noticed the faults there"),
@@ -174,13 +175,14 @@ impl ServiceTable {
     }
 
     /// The services that have a row. A job that runs once has none.
-    pub(crate) fn row_names(&self) -> impl Iterator<Item = &String> {
+    pub fn row_names(&self) -> impl Iterator<Item = &String> {
         let has_row =
             |name: &&String| self.observed.is_empty() || self.observed.contains_key(*name) || *name == ALL;
         self.services.iter().filter(has_row)
     }
 
-    pub(crate) fn cell(&self, service: &str, fault: FaultKind) -> Option<&ServiceCell> {
+    /// The result of this kind of fault at this service, if the table has one.
+    pub fn cell(&self, service: &str, fault: FaultKind) -> Option<&ServiceCell> {
         self.cells.iter().find(|cell| cell.service == service && cell.fault == fault)
     }
 
@@ -191,7 +193,7 @@ impl ServiceTable {
     }
 
     /// The text of a cell.
-    pub(crate) fn text(&self, service: &str, fault: FaultKind) -> String {
+    pub fn text(&self, service: &str, fault: FaultKind) -> String {
         let Some(cell) = self.cell(service, fault) else {
             return if service == ALL { "" } else { "not tried" }.to_owned();
         };

@@ -111,7 +111,7 @@ impl Case {
     }
 
     /// The name of the system. Empty for a recorded history of unknown origin.
-    pub(crate) fn system(&self) -> &str {
+    pub fn system(&self) -> &str {
         self.info.system.as_deref().unwrap_or_default()
     }
 
@@ -125,7 +125,7 @@ impl Case {
     }
 
     /// The name of the run's folder. The rest of its path is wrong once the results have been moved.
-    pub(crate) fn run_name(&self) -> Option<String> {
+    pub fn run_name(&self) -> Option<String> {
         Some(Path::new(self.info.run.as_ref()?).file_name()?.to_str()?.to_owned())
     }
 }
@@ -350,7 +350,7 @@ impl Suite {
     }
 
     /// The words that introduce a finding, such as `new` or `still there`.
-    pub(crate) fn label(&self, group: &FindingGroup<'_>) -> &'static str {
+    pub fn label(&self, group: &FindingGroup<'_>) -> &'static str {
         match self.change_of(group) {
             _ if group.is_expected() => "expected",
             Some(change) if group.finding.known.is_none() => change.label(),
@@ -477,12 +477,12 @@ impl Suite {
     }
 
     /// Reads a file; `None` if it does not exist.
-    pub(crate) fn read(file: &Path) -> Result<Option<Suite>, StoreError> {
+    pub fn read(file: &Path) -> Result<Option<Suite>, StoreError> {
         document::read_at_most(file, "suite", LARGEST)
     }
 
     /// The files of the suites of a folder: `suite*.json`.
-    pub(crate) fn files(folder: &Path) -> Result<Vec<PathBuf>, StoreError> {
+    pub fn files(folder: &Path) -> Result<Vec<PathBuf>, StoreError> {
         let mut files = Vec::new();
         for entry in fs::read_dir(folder).map_err(StoreError::io(folder, "reading"))? {
             let entry = entry.map_err(StoreError::io(folder, "reading"))?;

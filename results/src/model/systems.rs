@@ -29,7 +29,7 @@ pub struct SuiteSystem {
 
 impl SuiteSystem {
     /// Combines the entries with the same name. A system is skipped only if every command has skipped it.
-    pub(crate) fn merged(systems: impl IntoIterator<Item = SuiteSystem>) -> Vec<SuiteSystem> {
+    pub fn merged(systems: impl IntoIterator<Item = SuiteSystem>) -> Vec<SuiteSystem> {
         let mut all: Vec<SuiteSystem> = Vec::new();
         for system in systems {
             match all.iter_mut().find(|other| other.name == system.name) {
@@ -46,39 +46,43 @@ impl SuiteSystem {
 }
 
 /// Systems against kinds of fault.
-pub(crate) struct Grid<'a> {
+pub struct Grid<'a> {
     /// The kinds that any case has tried.
-    pub(crate) faults: Vec<FaultKind>,
-    pub(crate) rows: Vec<Row<'a>>,
+    pub faults: Vec<FaultKind>,
+    /// One row for each system.
+    pub rows: Vec<Row<'a>>,
 }
 
 /// The cases of one system.
-pub(crate) struct Row<'a> {
-    pub(crate) system: &'a str,
-    pub(crate) cases: Vec<&'a Case>,
-    pub(crate) status: Status,
+pub struct Row<'a> {
+    /// The name of the system.
+    pub system: &'a str,
+    /// Its cases.
+    pub cases: Vec<&'a Case>,
+    /// The status of its cases together.
+    pub status: Status,
 }
 
 /// What one kind of fault did to one system.
-pub(crate) struct Cell<'a> {
+pub struct Cell<'a> {
     /// The worst result of the cases in which the fault took effect. `None` if it never did.
-    pub(crate) status: Option<Status>,
+    pub status: Option<Status>,
     /// The number of cases with that result.
-    pub(crate) count: usize,
+    pub count: usize,
     /// One of these cases.
-    pub(crate) case: &'a Case,
+    pub case: &'a Case,
 }
 
 impl Cell<'_> {
     /// Whether the fault took effect only in runs that prove nothing. These count neither way.
-    pub(crate) fn is_vacuous(&self) -> bool {
+    pub fn is_vacuous(&self) -> bool {
         self.status.is_some() && self.case.vacuous
     }
 }
 
 impl<'a> Grid<'a> {
     /// The grid of a suite, without the systems that it has skipped.
-    pub(crate) fn of(suite: &'a Suite) -> Grid<'a> {
+    pub fn of(suite: &'a Suite) -> Grid<'a> {
         let mut cases = by_system(&suite.cases);
         let selected = suite.systems.iter().filter(|system| system.skipped.is_none());
         let mut rows: Vec<Row<'a>> = selected
@@ -96,7 +100,7 @@ impl<'a> Grid<'a> {
 }
 
 /// Groups cases by the name of their system.
-pub(crate) fn by_system(cases: &[Case]) -> BTreeMap<&str, Vec<&Case>> {
+pub fn by_system(cases: &[Case]) -> BTreeMap<&str, Vec<&Case>> {
     let mut systems: BTreeMap<&str, Vec<&Case>> = BTreeMap::new();
     for case in cases {
         systems.entry(case.system()).or_default().push(case);
@@ -117,7 +121,7 @@ impl<'a> Row<'a> {
     }
 
     /// The word for a result of this system.
-    pub(crate) fn word(&self, status: Status) -> String {
+    pub fn word(&self, status: Status) -> String {
         match status {
             _ if self.cases.is_empty() => "not run".to_owned(),
             Status::Known if self.is_flawed() => "expected".to_owned(),
@@ -126,12 +130,12 @@ impl<'a> Row<'a> {
     }
 
     /// The case that shows the result of the system.
-    pub(crate) fn example(&self) -> Option<&'a Case> {
+    pub fn example(&self) -> Option<&'a Case> {
         self.cases.iter().copied().max_by_key(|case| rank(case))
     }
 
     /// The cell of a kind of fault. `None` if no case has tried it.
-    pub(crate) fn cell(&self, kind: FaultKind) -> Option<Cell<'a>> {
+    pub fn cell(&self, kind: FaultKind) -> Option<Cell<'a>> {
         let cases = || self.cases.iter().copied();
         let effective = || cases().filter(|case| case.faults.effective.contains(&kind));
         if let Some(case) = effective().max_by_key(|case| rank(case)) {
@@ -158,7 +162,7 @@ impl Suite {
     }
 
     /// What stands beside the verdict: the systems that are not valid, or the services that were tested.
-    pub(crate) fn headline(&self) -> Option<String> {
+    pub fn headline(&self) -> Option<String> {
         if !self.has_several_systems() {
             return self.services().headline();
         }
@@ -181,7 +185,7 @@ impl Suite {
     }
 
     /// Labels and texts that name the skipped systems, and the expected failures that did not appear.
-    pub(crate) fn remarks(&self) -> Vec<(&'static str, String)> {
+    pub fn remarks(&self) -> Vec<(&'static str, String)> {
         let rows = if self.has_several_systems() { Grid::of(self).rows } else { Vec::new() };
         let has_failed = |row: &Row<'_>| row.cases.iter().any(|case| case.valid == Validity::Invalid);
         let missed = rows.iter().filter(|row| row.is_flawed() && !has_failed(row)).map(|row| {

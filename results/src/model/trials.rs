@@ -51,7 +51,7 @@ pub enum TrialStatus {
 
 impl TrialStatus {
     /// The word at the beginning of a trial's line.
-    pub(crate) fn mark(self) -> &'static str {
+    pub fn mark(self) -> &'static str {
         match self {
             TrialStatus::Passed => "ok",
             TrialStatus::Skipped | TrialStatus::Unobserved | TrialStatus::NotRun => "--",
@@ -82,7 +82,7 @@ impl TrialResult {
 }
 
 /// Counts the results: `1 passed, 1 failed; 12 not run (--keep-going runs them)`. `None` without trials.
-pub(crate) fn tally<'a>(trials: impl IntoIterator<Item = &'a TrialResult>) -> Option<String> {
+pub fn tally<'a>(trials: impl IntoIterator<Item = &'a TrialResult>) -> Option<String> {
     let trials: Vec<&TrialResult> = trials.into_iter().collect();
     let with = |status| trials.iter().filter(move |trial| trial.status == status);
     let mut parts = vec![format!("{} passed", with(TrialStatus::Passed).count())];

@@ -95,7 +95,7 @@ pub fn of_run(verdict: &RunVerdict, known: &[UntestedFault]) -> Vec<UntestedFaul
 /// Lists the faults that were requested for a system but took effect in none of its cases, or could not
 /// affect all data in some case. If a search found nothing, this includes the faults that it could have
 /// chosen but never did.
-pub(crate) fn of_cases(cases: &[impl Borrow<Case>], spaces: &[SearchSpace]) -> Vec<UntestedFault> {
+pub fn of_cases(cases: &[impl Borrow<Case>], spaces: &[SearchSpace]) -> Vec<UntestedFault> {
     let cases: Vec<&Case> = cases.iter().map(Borrow::borrow).collect();
     let effective: BTreeSet<_> = cases
         .iter()

@@ -11,27 +11,30 @@ use super::{RunFolder, StoreError, document};
 /// A kill or a power failure of one node.
 #[derive(Clone, Debug, Deserialize)]
 pub struct Crash {
-    pub(crate) node: NodeId,
-    pub(crate) time: Time,
-    pub(crate) power_failed: bool,
+    /// The node that has crashed.
+    pub node: NodeId,
+    /// When it crashed.
+    pub time: Time,
+    /// Whether the crash was a power failure.
+    pub power_failed: bool,
     /// The last operations, oldest first.
-    pub(crate) operations: Vec<FileOperation>,
+    pub operations: Vec<FileOperation>,
     /// The number of operations since the previous crash that are not listed.
-    pub(crate) omitted: u64,
+    pub omitted: u64,
     pub(crate) lost_bytes: u64,
     /// The copy of the node's files after the crash, relative to the run's folder.
     #[serde(skip)]
-    pub(crate) files: Option<PathBuf>,
+    pub files: Option<PathBuf>,
 }
 
 /// A system call that changes or syncs files.
 #[derive(Clone, Debug, Deserialize)]
-pub(crate) struct FileOperation {
-    pub(crate) call: String,
-    pub(crate) path: String,
-    pub(crate) detail: String,
+pub struct FileOperation {
+    pub call: String,
+    pub path: String,
+    pub detail: String,
     /// `synced`, `kept`, `torn`, `lost` or `interrupted`.
-    pub(crate) fate: String,
+    pub fate: String,
 }
 
 impl RunFolder {
@@ -43,7 +46,7 @@ impl RunFolder {
     }
 
     /// The recorded crashes, in order of time.
-    pub(crate) fn crashes(&self) -> Result<Vec<Crash>, StoreError> {
+    pub fn crashes(&self) -> Result<Vec<Crash>, StoreError> {
         let mut crashes = Vec::new();
         for folder in self.crash_folders() {
             let data = folder.join("data");

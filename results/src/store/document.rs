@@ -17,7 +17,7 @@ const LARGEST: u64 = 64 << 20;
 pub(crate) const VERSION: u64 = 1;
 
 /// Writes UTF-8 text without its secrets to `file` atomically: a reader sees the old or the new content.
-pub(crate) fn write_whole(file: &Path, bytes: &[u8]) -> Result<(), StoreError> {
+pub fn write_whole(file: &Path, bytes: &[u8]) -> Result<(), StoreError> {
     let mut name = file.as_os_str().to_owned();
     name.push(".part");
     let part = Path::new(&name);
@@ -49,7 +49,7 @@ pub(crate) fn write_compact(file: &Path, document: &impl Serialize) -> Result<()
 }
 
 /// Reads a document; `None` if the file does not exist. `what` names the document in errors.
-pub(crate) fn read<T: DeserializeOwned>(file: &Path, what: &str) -> Result<Option<T>, StoreError> {
+pub fn read<T: DeserializeOwned>(file: &Path, what: &str) -> Result<Option<T>, StoreError> {
     read_at_most(file, what, LARGEST)
 }
 

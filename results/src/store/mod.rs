@@ -19,7 +19,7 @@
 //! written as a whole. A reader rejects an unknown version, and names file, line and reason.
 
 mod crashes;
-pub(crate) mod document;
+pub mod document;
 mod error;
 mod facts;
 mod folder;
@@ -41,8 +41,7 @@ pub use folder::RunFolder;
 pub use history::HistoryWriter;
 pub use network::{LinkReport, Network, NodeReport};
 pub use recovery::{JudgedTimeline, RecoveryWriter};
-pub(crate) use redaction::redact;
-pub use redaction::{Redactor, append_text, set_redactor, write_text};
+pub use redaction::{Redactor, append_text, redact, set_redactor, write_text};
 pub use schedule::{Schedule, ScheduleEntry, ScheduleEvent, ScheduleWriter};
 pub(crate) use shrunk::ShrunkFile;
 pub use shrunk::{Finding, Shrunk, Size};

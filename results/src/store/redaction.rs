@@ -34,6 +34,7 @@ pub(super) fn write_redacted(out: &mut impl Write, lines: &[u8]) -> io::Result<(
     out.write_all(redact(text).as_bytes())
 }
 
-pub(crate) fn redact(text: &str) -> Cow<'_, str> {
+/// A text without its secrets.
+pub fn redact(text: &str) -> Cow<'_, str> {
     REDACTOR.get().map_or(Cow::Borrowed(text), |redactor| redactor(text))
 }

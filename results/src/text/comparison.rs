@@ -13,7 +13,7 @@ use crate::text::terminal::{Align, Table, wrap};
 use crate::text::{describe, markdown};
 
 /// The head of a table of the figures that have changed since the baseline.
-pub(crate) const CHANGE_COLUMNS: [&str; 4] = ["figure", "baseline", "now", "change"];
+pub const CHANGE_COLUMNS: [&str; 4] = ["figure", "baseline", "now", "change"];
 /// The longest title that stands above the names of the rows, in characters.
 const MAX_TITLE: usize = 20;
 
@@ -164,7 +164,7 @@ fn change_fields(keys: &[String], contrasts: &[&Contrast]) -> Vec<String> {
 }
 
 /// The cells of a changed figure, for [`CHANGE_COLUMNS`].
-pub(crate) fn change_cells(contrast: &Contrast) -> [String; 4] {
+pub fn change_cells(contrast: &Contrast) -> [String; 4] {
     let quantity = &contrast.quantity;
     let [earlier, now] = [&contrast.base, &contrast.other].map(|sample| {
         match (quantity.show(sample.estimate.median), interval(quantity, sample.estimate)) {

@@ -22,7 +22,7 @@ const LONGEST_EVIDENCE: usize = 2000;
 const ITEMS: usize = 5;
 
 /// Escapes control characters and line breaks, and truncates the text after `longest` characters.
-pub(crate) fn clean(text: &str, longest: usize) -> String {
+pub fn clean(text: &str, longest: usize) -> String {
     // Redact first, since a truncated or escaped secret would no longer match.
     let text = crate::store::redact(text);
     let mut out = String::new();
@@ -47,7 +47,7 @@ pub(crate) fn clean(text: &str, longest: usize) -> String {
 }
 
 /// Fits text on one line of at most `longest` characters, with an ellipsis if it is truncated.
-pub(crate) fn shortened(text: &str, longest: usize) -> String {
+pub fn shortened(text: &str, longest: usize) -> String {
     // Only the part that may be shown needs cleaning.
     let start: String = crate::store::redact(text).chars().take(longest + 1).collect();
     let text = clean(&start, usize::MAX);
@@ -58,7 +58,7 @@ pub(crate) fn shortened(text: &str, longest: usize) -> String {
 }
 
 /// Cleans multi-line text line by line, and truncates it after `longest` characters.
-pub(crate) fn lines(text: &str, longest: usize) -> String {
+pub fn lines(text: &str, longest: usize) -> String {
     let mut out = String::new();
     for line in text.lines() {
         if out.len() + line.len() > longest {
@@ -72,7 +72,7 @@ pub(crate) fn lines(text: &str, longest: usize) -> String {
 }
 
 /// Formats a value compactly: `nil`, `5`, `"x"`, `[1 2]`.
-pub(crate) fn value(value: &Value) -> String {
+pub fn value(value: &Value) -> String {
     let mut out = String::new();
     write_value(&mut out, value, 0);
     clean(&out, LONGEST)
@@ -123,13 +123,13 @@ fn write_value(out: &mut String, value: &Value, depth: usize) {
 }
 
 /// An operation without its result: `write 5`, `cas [1 2]`, `read`.
-pub(crate) fn action(invoke: &Op) -> String {
+pub fn action(invoke: &Op) -> String {
     let f = clean(&invoke.f, LONGEST);
     if invoke.value.is_null() { f } else { format!("{f} {}", value(&invoke.value)) }
 }
 
 /// The result of an operation: `ok`, a value, `fail`, `info`.
-pub(crate) fn result(invoke: &Op, completion: Option<&Op>) -> String {
+pub fn result(invoke: &Op, completion: Option<&Op>) -> String {
     let because = |word: &str, op: &Op| match &op.error {
         Some(error) => format!("{word} ({})", clean(error, LONGEST)),
         None => word.to_owned(),
@@ -150,7 +150,7 @@ pub(crate) fn result(invoke: &Op, completion: Option<&Op>) -> String {
 
 /// The action and the result of an operation. A successful transaction shows only its completion, which
 /// repeats the invocation.
-pub(crate) fn in_short(invoke: &Op, completion: Option<&Op>) -> (String, String) {
+pub fn in_short(invoke: &Op, completion: Option<&Op>) -> (String, String) {
     match completion.filter(|op| op.kind == Kind::Ok && steps(invoke).is_some() && steps(op).is_some()) {
         Some(done) => (value(&done.value), "ok".to_owned()),
         None => (action(invoke), result(invoke, completion)),
@@ -158,7 +158,7 @@ pub(crate) fn in_short(invoke: &Op, completion: Option<&Op>) -> (String, String)
 }
 
 /// Like [`in_short`], but a transaction keeps all steps on the keys of an anomaly.
-pub(crate) fn as_evidence(invoke: &Op, completion: Option<&Op>, anomaly: &Anomaly) -> (String, String) {
+pub fn as_evidence(invoke: &Op, completion: Option<&Op>, anomaly: &Anomaly) -> (String, String) {
     let Some(asked) = steps(invoke) else { return in_short(invoke, completion) };
     if let Some(done) = completion.filter(|op| op.kind == Kind::Ok).and_then(steps) {
         return (transaction(done, anomaly), "ok".to_owned());
@@ -208,15 +208,15 @@ pub(crate) fn cited(anomaly: &Anomaly) -> Vec<u64> {
 }
 
 /// An operation: its invocation and its completion.
-pub(crate) type Pair<'a> = (&'a Op, Option<&'a Op>);
+pub type Pair<'a> = (&'a Op, Option<&'a Op>);
 
 /// The node that replied, or the node that received the request.
-pub(crate) fn node((invoke, completion): Pair<'_>) -> Option<&str> {
+pub fn node((invoke, completion): Pair<'_>) -> Option<&str> {
     completion.and_then(|op| op.node.as_deref()).or(invoke.node.as_deref())
 }
 
 /// The operations of an anomaly, in order of their invocations.
-pub(crate) fn core<'a>(history: &'a History, anomaly: &Anomaly) -> Vec<Pair<'a>> {
+pub fn core<'a>(history: &'a History, anomaly: &Anomaly) -> Vec<Pair<'a>> {
     let mut pairs: BTreeMap<u64, Pair<'_>> = BTreeMap::new();
     for event in &anomaly.events {
         let Some(op) = history.op(*event) else { continue };
@@ -236,7 +236,7 @@ pub(crate) fn core<'a>(history: &'a History, anomaly: &Anomaly) -> Vec<Pair<'a>>
 /// A checker may name these operations as `illegal` in the details of its anomaly. Otherwise this returns the
 /// last operation of `core` that ended `ok`: `core` is a minimal contradiction, so the others would be
 /// consistent without it. For a cycle it returns none, because no operation is more at fault than the others.
-pub(crate) fn impossible(anomaly: &Anomaly, core: &[Pair<'_>]) -> Vec<u64> {
+pub fn impossible(anomaly: &Anomaly, core: &[Pair<'_>]) -> Vec<u64> {
     let named: Vec<u64> = match anomaly.details.get("illegal") {
         Some(Value::Array(items)) => items.iter().filter_map(Value::as_u64).collect(),
         Some(other) => other.as_u64().into_iter().collect(),
@@ -257,7 +257,7 @@ pub(crate) fn impossible(anomaly: &Anomaly, core: &[Pair<'_>]) -> Vec<u64> {
 }
 
 /// The summary of a checker in one line, without the explanation that follows with the anomaly.
-pub(crate) fn short_summary(verdict: &Verdict, noun: &str) -> String {
+pub fn short_summary(verdict: &Verdict, noun: &str) -> String {
     match verdict.anomalies.first() {
         Some(anomaly) if verdict.summary.contains(&anomaly.because) => finding(verdict, noun),
         _ => clean(&verdict.summary, 600),
@@ -265,7 +265,7 @@ pub(crate) fn short_summary(verdict: &Verdict, noun: &str) -> String {
 }
 
 /// The word for a key, unless the workload has its own.
-pub(crate) const KEY: &str = "key";
+pub const KEY: &str = "key";
 
 /// Formats the phrase that follows the name of an anomaly or operation, such as ` on job 19`. Empty without a
 /// key.
@@ -285,7 +285,7 @@ pub(crate) fn finding(verdict: &Verdict, noun: &str) -> String {
 }
 
 /// A count with separated thousands: `12,345`.
-pub(crate) fn count(number: u64) -> String {
+pub fn count(number: u64) -> String {
     let digits = number.to_string();
     let mut out = String::new();
     for (position, digit) in digits.chars().enumerate() {
@@ -303,7 +303,7 @@ pub fn counted(number: u64, one: &str, many: &str) -> String {
 }
 
 /// A duration with about three digits: `412 µs`, `3.2 ms`, `1.25 s`.
-pub(crate) fn span(duration: Duration) -> String {
+pub fn span(duration: Duration) -> String {
     let micros = duration.as_secs_f64() * 1e6;
     match micros {
         m if m < 1000.0 => format!("{m:.0} µs"),
@@ -315,12 +315,12 @@ pub(crate) fn span(duration: Duration) -> String {
 }
 
 /// A time since the start of the run: `9.203 s`.
-pub(crate) fn instant(time: Time) -> String {
+pub fn instant(time: Time) -> String {
     format!("{:.3} s", time.as_secs_f64())
 }
 
 /// When an event happened: its time, or `#7` in a history without times.
-pub(crate) fn when(op: &Op, has_times: bool) -> String {
+pub fn when(op: &Op, has_times: bool) -> String {
     if has_times { instant(op.time) } else { format!("#{}", op.index) }
 }
 
@@ -333,7 +333,7 @@ pub(crate) fn effect(counts: &Counts, took_effect: bool) -> String {
 }
 
 /// The count, operations, nodes and text of an error, for a table.
-pub(crate) fn error_cells(error: &rashomon_core::ErrorCount) -> [String; 4] {
+pub fn error_cells(error: &rashomon_core::ErrorCount) -> [String; 4] {
     let [ops, nodes] =
         [&error.ops, &error.nodes].map(|names| shortened(&Vec::from_iter(names.clone()).join(" "), 22));
     [count(error.count), ops, nodes, shortened(&error.error, 200)]

@@ -150,7 +150,7 @@ fn result(case: &Case) -> String {
 }
 
 /// Escapes text for a table cell.
-pub(crate) fn text(text: &str) -> String {
+pub fn text(text: &str) -> String {
     let mut out = String::new();
     for next in describe::clean(text, 1000).chars() {
         match next {

@@ -1,6 +1,6 @@
 //! Results as text: the phrases that all output shares, and the formats for terminals and CI systems.
 
-pub(crate) mod describe;
+pub mod describe;
 pub mod disruption;
 pub(crate) mod headline;
 

@@ -1,9 +1,6 @@
-//! Runs on disk, on the terminal, and as a page.
+//! Runs on the terminal, and for CI systems.
 
-mod folder;
-mod isolation;
-mod page;
+mod junit;
 mod sample;
 mod services;
-mod stepper;
 mod terminal;

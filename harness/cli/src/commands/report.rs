@@ -27,7 +27,7 @@ pub(crate) fn run(arguments: &ReportArguments) -> Exit {
         if let Err(error) = run.folder.trace() {
             errln!("warning: {error}");
         }
-        run.folder.write_report_with(&run.verdict, run.history.as_ref())?;
+        rashomon_report::write_with(&run.folder, &run.verdict, run.history.as_ref())?;
         Ok(run.folder.report_file())
     });
     match written {

@@ -3,9 +3,10 @@
 use std::fs;
 use std::path::PathBuf;
 
+use rashomon_report::index;
 use rashomon_results::store::{append_text, write_text};
 use rashomon_results::terminal::{render, render_suite, wrap};
-use rashomon_results::{Baseline, Case, Note, NoteKind, Status, StoreError, Suite, index, junit, markdown};
+use rashomon_results::{Baseline, Case, Note, NoteKind, Status, StoreError, Suite, junit, markdown};
 use rashomon_run::{FinishedRun, RunError};
 use rashomon_search::sweep::seed_name;
 

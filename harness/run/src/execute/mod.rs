@@ -31,6 +31,7 @@ use std::path::{Path, PathBuf};
 use std::sync::atomic::AtomicBool;
 use std::time::Duration;
 
+use rashomon_report::index;
 use rashomon_core::{
     AnyProbe, Connections, History, Invariant, NodeId, NodeNames, Roles, Stalls, Time, Value, WorldError,
 };
@@ -39,7 +40,7 @@ use rashomon_plan::{Nemesis, Plan, secrets};
 use rashomon_results::measurement::Recovery;
 use rashomon_results::terminal::Shown;
 use rashomon_results::trials::TrialStatus;
-use rashomon_results::{Note, RunFolder, RunInfo, RunVerdict, StoreError, UntestedFault, index};
+use rashomon_results::{Note, RunFolder, RunInfo, RunVerdict, StoreError, UntestedFault};
 use rashomon_verdict::{CheckedRun, Commands, Facts, Incident, Record, Rules, judge, without_facts};
 use rashomon_workloads::Workload;
 use thiserror::Error;
@@ -123,7 +124,7 @@ impl FinishedRun {
     fn write_reports(&self) -> Result<(), StoreError> {
         #[cfg(feature = "live")]
         self.folder.write_junit(&self.verdict)?;
-        self.folder.write_report_with(&self.verdict, Some(&self.history))
+        rashomon_report::write_with(&self.folder, &self.verdict, Some(&self.history))
     }
 
     /// The time that the system needed to start and warm up, before the first trial.

@@ -24,7 +24,7 @@ struct Gap {
 impl Comparison {
     /// The first lines of every output: what has failed, what has changed since the baseline, and how the
     /// columns differ.
-    pub(crate) fn answer(&self) -> Vec<String> {
+    pub fn answer(&self) -> Vec<String> {
         let findings = self.baseline.as_ref().map(|baseline| self.findings(baseline));
         let mut lines = Vec::from_iter(self.failure(findings.as_ref()));
         if let Some((baseline, findings)) = self.baseline.as_ref().zip(findings) {

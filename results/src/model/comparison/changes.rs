@@ -91,7 +91,7 @@ impl Comparison {
     }
 
     /// The figures that have clearly changed, under their headings.
-    pub(crate) fn clear_changes(&self) -> Vec<(String, Vec<Contrast>)> {
+    pub fn clear_changes(&self) -> Vec<(String, Vec<Contrast>)> {
         let mut groups: Vec<(String, Vec<Contrast>)> = Vec::new();
         for change in self.changes().into_iter().filter(|change| change.contrast.is_clear()) {
             match groups.iter_mut().find(|(heading, _)| *heading == change.heading) {
@@ -149,7 +149,7 @@ impl Comparison {
     }
 
     /// Names the baseline, and what only one of the two comparisons has measured.
-    pub(crate) fn baseline_remarks(&self) -> Vec<String> {
+    pub fn baseline_remarks(&self) -> Vec<String> {
         let Some(baseline) = &self.baseline else { return Vec::new() };
         let complete = self.runs.iter().filter(|run| run.complete).map(|run| {
             let Condition { system, value, fault, .. } = &run.condition;

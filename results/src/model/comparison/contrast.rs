@@ -46,7 +46,7 @@ pub(crate) enum Certainty {
 }
 
 /// One figure on two sides.
-pub(crate) struct Contrast {
+pub struct Contrast {
     pub(crate) quantity: Quantity,
     pub(crate) base: Sample,
     pub(crate) other: Sample,
@@ -115,7 +115,7 @@ impl Contrast {
     }
 
     /// Whether the other side is better than the base, if the figure has a better direction.
-    pub(crate) fn is_better(&self) -> Option<bool> {
+    pub fn is_better(&self) -> Option<bool> {
         let better = self.quantity.better;
         (better != Better::Neither).then(|| self.is_higher() == (better == Better::Higher))
     }

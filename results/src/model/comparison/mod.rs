@@ -6,9 +6,9 @@ mod changes;
 pub(crate) mod contrast;
 mod damage;
 mod remarks;
-pub(crate) mod rows;
+pub mod rows;
 pub(crate) mod statistics;
-pub(crate) mod summary;
+pub mod summary;
 
 #[cfg(test)]
 mod tests;
@@ -19,14 +19,14 @@ use std::path::{Path, PathBuf};
 use rashomon_core::Validity;
 use serde::Serialize;
 
-use crate::html::comparison::{render, standalone};
 use crate::model::measurement::{Measurement, Reading};
 use crate::store::document;
 use crate::text::describe;
 use crate::{RunFolder, RunVerdict, StoreError};
+pub use crate::text::comparison::{CHANGE_COLUMNS, change_cells};
 pub use baseline::Baseline;
 use changes::{Change, StoredChange};
-use rows::{PLOTS, Row};
+use rows::Row;
 
 /// How the name of a comparison's folder begins, and the file in it that has all results.
 const FOLDER: &str = "comparison";
@@ -109,11 +109,15 @@ pub fn option_text(value: &str) -> String {
 #[derive(Debug, Serialize)]
 #[expect(clippy::struct_excessive_bools, reason = "each is a fact of its own")]
 pub struct MeasuredRun {
+    /// The system, load and fault of the run.
     #[serde(flatten)]
-    pub(crate) condition: Condition,
-    pub(crate) system_version: String,
-    pub(crate) seed: u64,
-    pub(crate) valid: Validity,
+    pub condition: Condition,
+    /// The version of the system under test.
+    pub system_version: String,
+    /// The seed of the run.
+    pub seed: u64,
+    /// The validity of its verdict.
+    pub valid: Validity,
     pub(crate) summary: String,
     /// The titles of its violations. They do not depend on the seed.
     pub(crate) findings: BTreeSet<String>,
@@ -133,19 +137,21 @@ pub struct MeasuredRun {
     /// The role of each node that the first fault has targeted.
     pub(crate) targets: Vec<String>,
     /// Whether the run finished and its fault was injected. Only such runs count for medians.
-    pub(crate) complete: bool,
+    pub complete: bool,
     /// Path of the report, relative to the folder of the comparison.
-    pub(crate) report: Option<String>,
-    pub(crate) starved: bool,
+    pub report: Option<String>,
+    /// Whether the machine was too busy for a reliable measurement.
+    pub starved: bool,
     /// The times of the plan that the run has not kept, each as a sentence.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub(crate) deviations: Vec<String>,
     /// The metrics and the figures, by their keys.
     #[serde(rename = "measurement")]
-    pub(crate) readings: BTreeMap<String, Reading>,
+    pub readings: BTreeMap<String, Reading>,
     pub(crate) labels: BTreeMap<String, String>,
+    /// All that the run has measured.
     #[serde(skip)]
-    pub(crate) measurement: Measurement,
+    pub measurement: Measurement,
 }
 
 impl MeasuredRun {
@@ -243,25 +249,16 @@ impl Comparison {
         }
     }
 
-    /// Writes `comparison.html`, `.json`, `.csv`, `.md` and the plots into this folder, and returns the path
-    /// of the HTML file.
-    pub fn write(&self, out: &Path) -> Result<PathBuf, StoreError> {
+    /// Writes `comparison.json`, `.csv` and `.md` into this folder.
+    pub fn write(&self, out: &Path) -> Result<(), StoreError> {
         document::write(&out.join(DOCUMENT), &self.document())?;
         document::write_whole(&out.join("comparison.csv"), self.csv().as_bytes())?;
-        document::write_whole(&out.join("comparison.md"), self.markdown().as_bytes())?;
-        let plots = out.join(PLOTS);
-        std::fs::create_dir_all(&plots).map_err(StoreError::io(&plots, "creating"))?;
-        for row in self.rows() {
-            document::write_whole(&out.join(&row.plot), standalone(self, &row).as_bytes())?;
-        }
-        let page = out.join("comparison.html");
-        document::write_whole(&page, render(self).as_bytes())?;
-        Ok(page)
+        document::write_whole(&out.join("comparison.md"), self.markdown().as_bytes())
     }
 }
 
 /// Groups runs by a key, in the order in which the keys first occur.
-pub(crate) fn grouped<'a, K: PartialEq>(
+pub fn grouped<'a, K: PartialEq>(
     runs: impl IntoIterator<Item = &'a MeasuredRun>,
     key: impl Fn(&'a Condition) -> K,
 ) -> Vec<(K, Vec<&'a MeasuredRun>)> {

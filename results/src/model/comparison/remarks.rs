@@ -13,7 +13,7 @@ const MAX_VERDICTS: usize = 10;
 
 impl Comparison {
     /// The sentences that stand above the table.
-    pub(crate) fn remarks(&self) -> Vec<String> {
+    pub fn remarks(&self) -> Vec<String> {
         let mut remarks = self.failures();
         remarks.extend(self.differences());
         remarks.extend(self.different_sizes());

@@ -13,41 +13,46 @@ use crate::model::measurement::{Metric, Quantity, Reading, Window, joined};
 /// The title of the section about the time before the fault.
 pub(crate) const STEADY: &str = "steady state";
 /// The folder of the plots, beside `comparison.html`.
-pub(super) const PLOTS: &str = "plots";
+pub const PLOTS: &str = "plots";
 
 /// One quantity in the steady state, or in one window of a fault.
 #[derive(Serialize)]
-pub(crate) struct Row<'a> {
+pub struct Row<'a> {
     pub(crate) section: &'a str,
+    /// What the row measures.
     #[serde(flatten)]
-    pub(crate) quantity: Quantity,
+    pub quantity: Quantity,
     /// The file with the plot, relative to the folder of the comparison.
-    pub(crate) plot: String,
+    pub plot: String,
     /// A median for each system and value for which the quantity was observed.
-    pub(crate) cells: Vec<Median<'a>>,
+    pub cells: Vec<Median<'a>>,
 }
 
 /// The median of the runs that differ only in their seed.
 #[derive(Serialize)]
-pub(crate) struct Median<'a> {
-    pub(crate) system: &'a str,
-    pub(crate) value: Option<&'a str>,
+pub struct Median<'a> {
+    /// The name of the system.
+    pub system: &'a str,
+    /// The value of the varied option, if there is one.
+    pub value: Option<&'a str>,
     /// In how many runs the quantity was observed.
     pub(crate) runs: usize,
     /// Whether the machine was starved in any of these runs.
-    pub(crate) starved: bool,
+    pub starved: bool,
+    /// The median as a number, with its interval.
     #[serde(flatten)]
-    pub(crate) estimate: Estimate,
+    pub estimate: Estimate,
     pub(crate) text: String,
-    pub(crate) interval: String,
+    /// The interval as text.
+    pub interval: String,
     /// All complete runs, also those that lack the quantity.
     #[serde(skip)]
-    pub(crate) complete: Vec<&'a MeasuredRun>,
+    pub complete: Vec<&'a MeasuredRun>,
 }
 
 impl Comparison {
     /// The rows of the steady state, and then those of each fault.
-    pub(crate) fn rows(&self) -> Vec<Row<'_>> {
+    pub fn rows(&self) -> Vec<Row<'_>> {
         let faults =
             grouped(self.runs.iter().filter(|run| run.complete), |condition| condition.fault.as_str());
         // In a simulation, runs with the same seed share their steady state. Use the runs of only one
@@ -93,7 +98,7 @@ impl Comparison {
 
     /// The rows that tables and the page show, and a sentence about those that are left out because they are
     /// zero in every run. Rows that only repeat another one are left out too.
-    pub(crate) fn shown_rows(&self) -> (Vec<Row<'_>>, Option<String>) {
+    pub fn shown_rows(&self) -> (Vec<Row<'_>>, Option<String>) {
         let (zero, mut rows): (Vec<Row<'_>>, Vec<Row<'_>>) = self.rows().into_iter().partition(Row::is_zero);
         rows.dedup_by(|row, previous| row.repeats(previous));
         let mut names: Vec<String> = Vec::new();
@@ -119,7 +124,7 @@ impl<'a> Row<'a> {
     }
 
     /// The heading above the row: `kill leader, during the fault`.
-    pub(crate) fn heading(&self) -> String {
+    pub fn heading(&self) -> String {
         match self.quantity.window {
             Window::Steady => self.section.to_owned(),
             window => format!("{}{}", self.section, window.suffix()),
@@ -172,7 +177,7 @@ impl<'a> Median<'a> {
     }
 
     /// The median, with a mark if the machine was starved.
-    pub(crate) fn marked_text(&self) -> String {
+    pub fn marked_text(&self) -> String {
         format!("{}{}", self.text, if self.starved { " *" } else { "" })
     }
 }

@@ -10,12 +10,12 @@ const TAIL: f64 = 0.05;
 
 /// The median of some readings.
 #[derive(Clone, Copy, Debug, Serialize)]
-pub(crate) struct Estimate {
-    pub(crate) median: Reading,
+pub struct Estimate {
+    pub median: Reading,
     /// The lower end of an interval that contains the true median with a confidence of at least 90%. With
     /// fewer than five readings, the interval is only their range.
-    pub(crate) low: Reading,
-    pub(crate) high: Reading,
+    pub low: Reading,
+    pub high: Reading,
     #[serde(skip)]
     pub(super) is_confident: bool,
 }

@@ -17,29 +17,33 @@ const LEGEND: &str = "Medians with 90% confidence intervals, or with the range o
     open. ≥ is a lower bound: the end was not observed. A dash means that the runs did not show the metric.";
 
 /// A table with a column for each system and value.
-pub(crate) struct Summary<'a> {
-    pub(crate) title: String,
-    pub(crate) columns: Vec<(String, Vec<&'a MeasuredRun>)>,
+pub struct Summary<'a> {
+    /// The heading above the names of the rows.
+    pub title: String,
+    /// The heading and the runs of each column.
+    pub columns: Vec<(String, Vec<&'a MeasuredRun>)>,
     /// The headings and rows of the table's sections: each window of each fault, and the steady state.
-    pub(crate) sections: Vec<(String, Vec<Line>)>,
+    pub sections: Vec<(String, Vec<Line>)>,
     /// The paragraphs below the table.
-    pub(crate) footnotes: Vec<String>,
+    pub footnotes: Vec<String>,
 }
 
 /// The name of a row, and a cell for each column.
-pub(crate) type Line = (String, Vec<Cell>);
+pub type Line = (String, Vec<Cell>);
 
-pub(crate) struct Cell {
+/// One quantity in one column, as text.
+pub struct Cell {
     /// The median, with a mark for its difference from the first column.
-    pub(crate) median: String,
-    pub(crate) interval: String,
+    pub median: String,
+    /// The interval around the median.
+    pub interval: String,
     /// Whether the median is better than that of the first column, if one of them clearly is.
-    pub(crate) is_better: Option<bool>,
+    pub is_better: Option<bool>,
 }
 
 impl MeasuredRun {
     /// The reading of `metric`; `None` if it is missing or the run is incomplete.
-    pub(crate) fn reading(&self, metric: Metric) -> Option<Reading> {
+    pub fn reading(&self, metric: Metric) -> Option<Reading> {
         self.measurement.readings.get(&metric).copied().filter(|_| self.complete)
     }
 }
@@ -56,7 +60,7 @@ impl Comparison {
     }
 
     /// The systems, and what was varied: `raft, zab by nodes`.
-    pub(crate) fn title(&self) -> String {
+    pub fn title(&self) -> String {
         let systems = grouped(&self.runs, |condition| condition.system.as_str());
         let mut title = systems.iter().map(|(name, _)| *name).collect::<Vec<_>>().join(", ");
         title.extend(self.varied.as_ref().map(|varied| format!(" by {varied}")));
@@ -64,7 +68,7 @@ impl Comparison {
     }
 
     /// The verdict as a heading, and the validity whose colour it has.
-    pub(crate) fn status(&self) -> (Validity, String) {
+    pub fn status(&self) -> (Validity, String) {
         match self.valid() {
             Validity::Valid if self.runs.iter().any(|run| run.is_damaged) => {
                 (Validity::Unknown, "DAMAGED".to_owned())
@@ -90,7 +94,8 @@ impl Comparison {
         conditions.iter().map(base).collect()
     }
 
-    pub(crate) fn summary(&self) -> Summary<'_> {
+    /// The table of medians.
+    pub fn summary(&self) -> Summary<'_> {
         let varied = self.varied.as_deref().unwrap_or_default();
         let systems = grouped(&self.runs, |condition| &condition.system);
         let title = match &systems[..] {
@@ -127,14 +132,14 @@ impl Comparison {
 
 impl Summary<'_> {
     /// The number of nodes in each column, unless all have the same.
-    pub(crate) fn nodes(&self) -> Option<Vec<String>> {
+    pub fn nodes(&self) -> Option<Vec<String>> {
         let nodes: Vec<u16> = self.columns.iter().map(|(_, runs)| runs[0].condition.size.nodes).collect();
         nodes.iter().any(|count| *count != nodes[0]).then(|| nodes.iter().map(u16::to_string).collect())
     }
 }
 
 /// The worst verdict, and how many runs have it: `5/5 valid`.
-pub(crate) fn verdict(runs: &[&MeasuredRun]) -> (Validity, String) {
+pub fn verdict(runs: &[&MeasuredRun]) -> (Validity, String) {
     let worst = runs.iter().map(|run| run.validity()).max().unwrap_or(Validity::Unknown);
     if worst == Validity::Valid && runs.iter().all(|run| run.beyond_promises.is_some()) {
         let damaged = runs.iter().filter(|run| run.is_damaged).count();

@@ -96,9 +96,6 @@ fn a_figure_is_in_every_file() {
         (row["cells"].as_array().unwrap().len(), &row["cells"][1]["median"]["value"]),
         (5, &2.0.into())
     );
-    let plot = read(row["plot"].as_str().unwrap());
-    assert!(plot.starts_with("<svg xmlns") && plot.contains("a&lt;b") && plot.contains(">3 *<"), "{plot}");
-    assert!(read("comparison.html").contains(r#"<span class="worse">2 ↑"#));
     let csv = read("comparison.csv");
     assert!(csv.contains(",hops,level,lower_bounds\n") && csv.contains(",2,\"strict\",\n"), "{csv}");
     assert!(csv.contains(",,\"strict\",\n"), "{csv}");
@@ -113,10 +110,6 @@ fn long_headings_are_not_cut() {
     let text = comparison.for_terminal(80);
     let table = text.split("\n\n").find(|part| part.contains("5/5 valid")).unwrap();
     assert!(table.contains(name) && table.contains(varied), "{text}");
-    let rows = comparison.rows();
-    for picture in [render(&comparison), standalone(&comparison, &rows[0])] {
-        assert!(picture.contains(&format!(">{name}</text>")) && !picture.contains('…'), "{picture}");
-    }
 }
 
 /// One system with a run for each of these numbers of hops, and with `others` more figures that never change.
@@ -187,5 +180,4 @@ fn the_texts_of_a_baseline_are_harmless() {
     assert!(terminal.matches("<script>").count() == 2 && !terminal.contains('\u{1b}'), "{terminal}");
     let markdown = now.markdown();
     assert!(["<script>", "[a](b)", "<i>"].iter().all(|part| !markdown.contains(part)), "{markdown}");
-    assert!(!render(&now).contains("<script>[a]"));
 }

@@ -13,39 +13,44 @@ use crate::text::disruption::{self, common_nodes};
 
 /// One fault, assembled from its entries in the schedule.
 #[derive(Clone, Debug, PartialEq)]
-pub(crate) struct FaultSpan {
-    pub(crate) id: FaultId,
-    pub(crate) kind: Option<FaultKind>,
+pub struct FaultSpan {
+    /// The id of the fault in the schedule.
+    pub id: FaultId,
+    /// The kind of fault, if it is known.
+    pub kind: Option<FaultKind>,
     /// The name of the fault in a history that another tool recorded.
-    pub(crate) named: Option<String>,
+    pub named: Option<String>,
     /// The fault as the plan describes it.
-    pub(crate) planned: String,
+    pub planned: String,
     /// The names of the affected nodes or links.
-    pub(crate) resolved: String,
+    pub resolved: String,
     /// The nodes that the fault targets, directly or through all their links.
-    pub(crate) nodes: Vec<NodeId>,
-    pub(crate) from: Time,
+    pub nodes: Vec<NodeId>,
+    /// When the fault began.
+    pub from: Time,
     /// When the fault was healed; `None` if the schedule ends first.
-    pub(crate) to: Option<Time>,
-    pub(crate) impact: Option<Impact>,
+    pub to: Option<Time>,
+    /// What the fault has affected, if that was recorded.
+    pub impact: Option<Impact>,
     /// The last stage that the schedule records for the fault, such as injected or healed.
-    pub(crate) state: ScheduleEvent,
-    pub(crate) notes: Vec<String>,
+    pub state: ScheduleEvent,
+    /// The notes that the schedule has about the fault.
+    pub notes: Vec<String>,
 }
 
 impl FaultSpan {
     /// The name of the fault's kind, or `fault` if none was recorded.
-    pub(crate) fn name(&self) -> &str {
+    pub fn name(&self) -> &str {
         self.kind.as_ref().map(FaultKind::name).or(self.named.as_deref()).unwrap_or("fault")
     }
 
     /// The kind and the target: `pause n2`.
-    pub(crate) fn title(&self) -> String {
+    pub fn title(&self) -> String {
         format!("{} {}", self.name(), describe::clean(&self.resolved, 80)).trim_end().to_owned()
     }
 
     /// Whether the fault was ever active.
-    pub(crate) fn was_injected(&self) -> bool {
+    pub fn was_injected(&self) -> bool {
         match self.state {
             ScheduleEvent::Injected | ScheduleEvent::Healed => true,
             ScheduleEvent::Intent | ScheduleEvent::Skipped | ScheduleEvent::Failed => false,
@@ -53,7 +58,7 @@ impl FaultSpan {
     }
 
     /// The family, which selects the colour: `link`, `process`, `disk` or `clock`.
-    pub(crate) fn family(&self) -> &'static str {
+    pub fn family(&self) -> &'static str {
         match self.kind.map(|kind| kind.spec().family) {
             Some(Family::Link) => "link",
             Some(Family::Process) => "process",
@@ -64,7 +69,7 @@ impl FaultSpan {
     }
 
     /// Describes the effect of the fault.
-    pub(crate) fn effect(&self) -> String {
+    pub fn effect(&self) -> String {
         match &self.impact {
             Some(impact) => impact
                 .details
@@ -77,11 +82,11 @@ impl FaultSpan {
     }
 }
 
-pub(crate) use recorded::recorded;
+pub use recorded::recorded;
 
 /// Combines the entries of a schedule into one span per fault, in order of time. `known` adds nodes of the
 /// cluster that the schedule may not mention.
-pub(crate) fn spans(entries: &[ScheduleEntry], known: impl IntoIterator<Item = NodeId>) -> Vec<FaultSpan> {
+pub fn spans(entries: &[ScheduleEntry], known: impl IntoIterator<Item = NodeId>) -> Vec<FaultSpan> {
     let mentioned = all_nodes(entries);
     let nodes: BTreeSet<NodeId> = mentioned.iter().copied().chain(known).collect();
     let mut spans: BTreeMap<FaultId, FaultSpan> = BTreeMap::new();

@@ -69,7 +69,7 @@ impl<'a> Effect<'a> {
 }
 
 /// The faults that a history records, in order of time.
-pub(crate) fn recorded(history: &History) -> Vec<FaultSpan> {
+pub fn recorded(history: &History) -> Vec<FaultSpan> {
     let mut spans: Vec<FaultSpan> = Vec::new();
     let mut open: Vec<FaultSpan> = Vec::new();
     // The action that started and is not done yet.

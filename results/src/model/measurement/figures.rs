@@ -37,8 +37,9 @@ pub struct Measurement {
     /// The index of the event in the history with which the first fault began.
     pub first_fault_event: Option<u64>,
     pub(super) windows: Windows,
+    /// The values over time.
     #[serde(skip)]
-    pub(crate) curve: Curve,
+    pub curve: Curve,
 }
 
 /// A quantity with its value in one run.

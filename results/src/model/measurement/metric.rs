@@ -113,7 +113,8 @@ impl Metric {
         self.quantity().show(reading)
     }
 
-    pub(crate) fn quantity(self) -> Quantity {
+    /// The metric as a quantity of a comparison.
+    pub fn quantity(self) -> Quantity {
         let (name, unit, window) = self.definition();
         let better = match self {
             Metric::Throughput | Metric::DuringThroughput => Better::Higher,

@@ -15,14 +15,14 @@ mod uptime;
 
 pub use figures::{LEADER, Measured, Measurement};
 pub use metric::{LIMITS, Metric};
-pub(crate) use observations::Bucket;
+pub use observations::Bucket;
 pub use observations::{Observations, Request};
 pub use outages::{Outage, OutageTracker, min_outage};
 pub(crate) use quantity::joined;
 pub use quantity::{Quantity, Window};
 pub use reading::Reading;
 pub use recovery::Recovery;
-pub(crate) use uptime::Uptime;
+pub use uptime::Uptime;
 
 #[cfg(test)]
 mod tests;

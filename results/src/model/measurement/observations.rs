@@ -65,21 +65,22 @@ pub struct Observations {
 
 /// A run over time, in seconds since its first fault began.
 #[derive(Clone, Debug, Default, PartialEq)]
-pub(crate) struct Curve {
-    pub(crate) buckets: Vec<Bucket>,
-    pub(crate) faults: Vec<(f64, f64)>,
+pub struct Curve {
+    pub buckets: Vec<Bucket>,
+    pub faults: Vec<(f64, f64)>,
 }
 
+/// What was observed in one interval of a timeline.
 #[derive(Clone, Copy, Debug, Default, PartialEq)]
-pub(crate) struct Bucket {
+pub struct Bucket {
     /// The midpoint of the bucket.
-    pub(crate) at: f64,
+    pub at: f64,
     /// Successes per second.
-    pub(crate) rate: f64,
+    pub rate: f64,
     /// The highest latency of the requests that were due in the bucket.
-    pub(crate) due: Option<Reading>,
+    pub due: Option<Reading>,
     /// The highest latency of the successful requests that were sent in the bucket.
-    pub(crate) sent: Option<Reading>,
+    pub sent: Option<Reading>,
 }
 
 impl Observations {
@@ -92,7 +93,7 @@ impl Observations {
     }
 
     /// Finds the outages of reads and of writes.
-    pub(crate) fn uptime(&self) -> Uptime {
+    pub fn uptime(&self) -> Uptime {
         let services = [false, true].map(|is_write| {
             let requests = (0..).zip(&self.requests).filter(|(position, request)| {
                 request.is_write == is_write && !self.cut_off.contains(position)

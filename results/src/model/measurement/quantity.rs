@@ -24,7 +24,7 @@ pub enum Window {
 
 impl Window {
     /// The words that follow the name of a fault or of a quantity.
-    pub(crate) fn suffix(self) -> &'static str {
+    pub fn suffix(self) -> &'static str {
         match self {
             Window::Steady => ", steady state",
             Window::During => ", during the fault",

@@ -15,7 +15,7 @@ pub struct Reading {
 
 impl Reading {
     /// A value that was observed, to three decimals.
-    pub(crate) fn exact(value: f64) -> Reading {
+    pub fn exact(value: f64) -> Reading {
         Reading { value: (value * 1e3).round() / 1e3, lower_bound: false }
     }
 
@@ -31,7 +31,7 @@ impl Reading {
 
     /// Sorts readings in ascending order. A lower bound may really rank higher, so all readings after it
     /// become lower bounds too.
-    pub(crate) fn ranked(readings: impl IntoIterator<Item = Reading>) -> Vec<Reading> {
+    pub fn ranked(readings: impl IntoIterator<Item = Reading>) -> Vec<Reading> {
         let mut ranked: Vec<Reading> = readings.into_iter().collect();
         ranked.sort_unstable_by(|a, b| a.value.total_cmp(&b.value).then(a.lower_bound.cmp(&b.lower_bound)));
         ranked

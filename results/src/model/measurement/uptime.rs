@@ -9,19 +9,19 @@ use super::{OutageTracker, Reading, Request, min_outage};
 
 /// The availability of reads and of writes. Where both have an outage, the longer one is reported.
 #[derive(Debug)]
-pub(crate) struct Uptime {
+pub struct Uptime {
     /// The reads, then the writes.
     pub(super) services: [Service; 2],
 }
 
 impl Uptime {
     /// The whole length of the longest outage that overlaps this period.
-    pub(crate) fn outage(&self, from: Time, to: Time) -> Option<Reading> {
+    pub fn outage(&self, from: Time, to: Time) -> Option<Reading> {
         Reading::ranked(self.services.iter().filter_map(|service| service.outage(from, to))).pop()
     }
 
     /// The longest outage that begins and ends in this period.
-    pub(crate) fn outage_within(&self, from: Time, to: Time) -> Option<Reading> {
+    pub fn outage_within(&self, from: Time, to: Time) -> Option<Reading> {
         let is_within = |span: &Range<Time>| from <= span.start && span.end <= to;
         Reading::ranked(self.services.iter().filter_map(|service| service.longest(from, to, is_within))).pop()
     }

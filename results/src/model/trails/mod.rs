@@ -25,7 +25,7 @@ const MAX_PER_ANOMALY: usize = 6;
 
 /// What a trail follows.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) enum Subject {
+pub enum Subject {
     /// A key of the workload, which may stand for a job, a lock or a queue.
     Key(String),
     /// The operation or transaction whose invocation has this index.
@@ -34,7 +34,7 @@ pub(crate) enum Subject {
 
 impl Subject {
     /// The keys of an anomaly, and those of its operations that other events can mention.
-    pub(crate) fn all_of(anomaly: &Anomaly, history: &History) -> Vec<Subject> {
+    pub fn all_of(anomaly: &Anomaly, history: &History) -> Vec<Subject> {
         let mut subjects = Vec::new();
         for key in describe::keys(anomaly) {
             let subject = Subject::Key(key.to_owned());
@@ -50,7 +50,7 @@ impl Subject {
     }
 
     /// `key 3`, `job 7` or `op 16`.
-    pub(crate) fn title(&self, noun: &str) -> String {
+    pub fn title(&self, noun: &str) -> String {
         match self {
             Subject::Key(key) => format!("{noun} {}", describe::clean(key, 80)),
             Subject::Operation(index) => format!("op {index}"),
@@ -60,7 +60,7 @@ impl Subject {
 
 /// A set of trails, by their positions in [`Trails::all`].
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub(crate) struct TrailSet(u64);
+pub struct TrailSet(u64);
 
 impl TrailSet {
     const CAPACITY: usize = u64::BITS as usize;
@@ -73,11 +73,13 @@ impl TrailSet {
         TrailSet(self.0 | other.0)
     }
 
-    pub(crate) fn is_empty(self) -> bool {
+    /// Whether the set has no trail.
+    pub fn is_empty(self) -> bool {
         self.0 == 0
     }
 
-    pub(crate) fn positions(self) -> impl Iterator<Item = usize> {
+    /// The positions of its trails in [`Trails::all`].
+    pub fn positions(self) -> impl Iterator<Item = usize> {
         let end = TrailSet::CAPACITY - self.0.leading_zeros() as usize;
         (0..end).filter(move |position| self.0 & (1 << position) != 0)
     }
@@ -85,16 +87,18 @@ impl TrailSet {
 
 /// The trail of one subject.
 #[derive(Debug)]
-pub(crate) struct Trail {
-    pub(crate) subject: Subject,
+pub struct Trail {
+    /// What the trail follows.
+    pub subject: Subject,
     /// From the subject's first operation to the end of its anomaly. The mistake lies in this period.
     pub(crate) period: RangeInclusive<Time>,
 }
 
 /// The trails of the anomalies of a run.
 #[derive(Debug, Default)]
-pub(crate) struct Trails {
-    pub(crate) all: Vec<Trail>,
+pub struct Trails {
+    /// The trails, in the order of their positions.
+    pub all: Vec<Trail>,
     mentions: Mentions,
     /// For each client, when it ran operations of trails, in order of time.
     operations: BTreeMap<u64, Vec<(Range<Time>, TrailSet)>>,
@@ -102,7 +106,7 @@ pub(crate) struct Trails {
 
 impl Trails {
     /// The trails of the first anomaly of each name.
-    pub(crate) fn new(verdict: &RunVerdict, history: &History) -> Trails {
+    pub fn new(verdict: &RunVerdict, history: &History) -> Trails {
         let mut trails = Trails::default();
         for anomaly in verdict.checkers.iter().flat_map(groups).map(|group| group.first) {
             let times = anomaly.events.iter().filter_map(|index| Some(history.op(*index)?.time));
@@ -122,7 +126,8 @@ impl Trails {
         trails
     }
 
-    pub(crate) fn position(&self, subject: &Subject) -> Option<usize> {
+    /// The position of the trail of this subject.
+    pub fn position(&self, subject: &Subject) -> Option<usize> {
         self.all.iter().position(|trail| trail.subject == *subject)
     }
 
@@ -173,7 +178,7 @@ impl Trails {
 
 /// Finds the trails of each event. It must get the events in the order of the trace.
 #[derive(Debug)]
-pub(crate) struct Follower<'a> {
+pub struct Follower<'a> {
     trails: &'a Trails,
     /// The requests on trails, by client and attempt.
     requests: BTreeMap<(u64, u64), TrailSet>,
@@ -184,11 +189,13 @@ pub(crate) struct Follower<'a> {
 }
 
 impl<'a> Follower<'a> {
-    pub(crate) fn new(trails: &'a Trails) -> Follower<'a> {
+    /// A follower that has seen no event yet.
+    pub fn new(trails: &'a Trails) -> Follower<'a> {
         Follower { trails, requests: BTreeMap::new(), messages: BTreeMap::new(), parts: BTreeMap::new() }
     }
 
-    pub(crate) fn trails_of(&mut self, event: &TraceEvent) -> TrailSet {
+    /// The trails that this event is on. Call it for all events, in their order.
+    pub fn trails_of(&mut self, event: &TraceEvent) -> TrailSet {
         if self.trails.all.is_empty() {
             return TrailSet::default();
         }

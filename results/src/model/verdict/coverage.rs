@@ -54,7 +54,7 @@ impl Coverage {
     }
 
     /// Describes the total effect of all injections.
-    pub(crate) fn effect(&self) -> String {
+    pub fn effect(&self) -> String {
         if self.injected == 0 {
             "not injected".to_owned()
         } else if self.unfinished > 0 && self.took_effect == 0 {

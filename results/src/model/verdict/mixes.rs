@@ -41,7 +41,7 @@ impl Overlap {
     }
 
     /// The share as a percentage, or the count if that says more.
-    pub(crate) fn share(self) -> String {
+    pub fn share(self) -> String {
         let percent = self.overlapping * 100 / self.answered.max(1);
         match self.overlapping {
             0 => "none".to_owned(),

@@ -197,12 +197,12 @@ pub struct RunInfo {
 
 impl RunInfo {
     /// The command that is most likely to give the same result.
-    pub(crate) fn again(&self) -> Option<&str> {
+    pub fn again(&self) -> Option<&str> {
         self.retry.as_deref().or(self.command.as_deref())
     }
 
     /// The version of a system that does not come with Rashomon.
-    pub(crate) fn own_version(&self) -> Option<&str> {
+    pub fn own_version(&self) -> Option<&str> {
         self.system_version.as_deref().filter(|version| *version != env!("CARGO_PKG_VERSION"))
     }
 
@@ -238,7 +238,7 @@ pub struct SeenBehaviour {
 
 impl SeenBehaviour {
     /// The behaviour in one line: `blocking, seen 3 times: n2 waits for n1`.
-    pub(crate) fn summary(&self) -> String {
+    pub fn summary(&self) -> String {
         let times = match self.times {
             1 => "once".to_owned(),
             times => format!("{} times", describe::count(times)),
@@ -384,12 +384,12 @@ impl RunVerdict {
     }
 
     /// The first finding, if it is a violation that no `[[known]]` entry accepts. Reports begin with it.
-    pub(crate) fn story(&self) -> Option<&RunFinding> {
+    pub fn story(&self) -> Option<&RunFinding> {
         self.findings.first().filter(|finding| finding.status() == Status::Invalid)
     }
 
     /// The command that is most likely to give the same result.
-    pub(crate) fn again(&self) -> Option<&str> {
+    pub fn again(&self) -> Option<&str> {
         self.trial_command().or(self.info.again())
     }
 
@@ -402,13 +402,13 @@ impl RunVerdict {
     }
 
     /// Warnings about the services and faults that the run did not test, each as a label and a text.
-    pub(crate) fn gaps(&self) -> Vec<(&'static str, String)> {
+    pub fn gaps(&self) -> Vec<(&'static str, String)> {
         [self.services.gaps(), crate::untested::listed(&self.untested_faults)].concat()
     }
 
     /// The word by which output calls the key of an operation: `key`, or the workload's own word, such as
     /// `job`.
-    pub(crate) fn noun(&self) -> String {
+    pub fn noun(&self) -> String {
         describe::clean(self.noun.as_deref().unwrap_or(describe::KEY), 40)
     }
 
@@ -423,7 +423,7 @@ impl RunVerdict {
 
     /// The problems to display. If the run found a violation, complaints that it tested too little are
     /// omitted.
-    pub(crate) fn shown_problems(&self) -> Vec<String> {
+    pub fn shown_problems(&self) -> Vec<String> {
         let is_shown = |problem: &&Problem| self.class.is_none() || problem.cause != Cause::Vacuous;
         self.problems.iter().filter(is_shown).map(|problem| problem.text.clone()).collect()
     }
@@ -431,7 +431,7 @@ impl RunVerdict {
 
 /// Whether a checker's result is only a statistic of the run. Showing it as `valid` would wrongly suggest
 /// that a guarantee was checked.
-pub(crate) fn is_statistic(row: &Verdict) -> bool {
+pub fn is_statistic(row: &Verdict) -> bool {
     row.valid == Validity::Valid && ["stats", "availability", "efficiency"].contains(&row.checker.as_str())
 }
 

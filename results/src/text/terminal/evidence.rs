@@ -30,7 +30,7 @@ struct Context<'a> {
 }
 
 /// One anomaly as plain text.
-pub(crate) fn anomaly(anomaly: &Anomaly, noun: &str, history: &History) -> String {
+pub fn anomaly(anomaly: &Anomaly, noun: &str, history: &History) -> String {
     let mut page = Page::new(Style { verbose: true, ..Style::default() });
     let names = &NodeNames::default();
     page.anomaly(anomaly, &Context { noun, history: Some(history), names, has_times: true, said: "" });

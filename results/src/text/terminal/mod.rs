@@ -12,7 +12,7 @@ mod page;
 mod paint;
 mod table;
 
-pub(crate) use evidence::anomaly;
+pub use evidence::anomaly;
 pub use page::Style;
 pub use run::{Shown, render};
 pub use suite::render_suite;

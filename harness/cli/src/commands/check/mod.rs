@@ -9,6 +9,7 @@ use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
+use rashomon_report::{Parts, render_parts, render_with};
 use rashomon_checkers::formats::{EventCounts, Format, Recording};
 use rashomon_checkers::isolation::Level;
 use rashomon_checkers::{
@@ -16,7 +17,7 @@ use rashomon_checkers::{
 };
 use rashomon_core::{Cause, History, Validity, Verdict};
 use rashomon_live::command::Task;
-use rashomon_results::{RunFolder, RunInfo, RunVerdict, Totals, report};
+use rashomon_results::{RunFolder, RunInfo, RunVerdict, Totals};
 use rashomon_run::custom;
 use rashomon_verdict::{Threads, judge_history};
 
@@ -425,15 +426,15 @@ fn write_report(path: &Path, source: &Source, checked: &Checked) -> Result<PathB
             path,
             source,
             "html",
-            &folder.render_report(&checked.verdict, Some(&checked.history)),
+            &render_with(folder, &checked.verdict, Some(&checked.history)),
         );
     }
     let title = source.to_string();
-    let page = report::render_parts(&report::Parts {
+    let page = render_parts(&Parts {
         left_out: checked.left_out,
         verdict: Some(&checked.verdict),
         missing: &checked.notes,
-        ..report::Parts::new(&title, &checked.history)
+        ..Parts::new(&title, &checked.history)
     });
     write_file(path, source, "html", &page)
 }

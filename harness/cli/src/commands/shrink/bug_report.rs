@@ -8,7 +8,7 @@ use rashomon_live::command::Recipe;
 use rashomon_plan::portable::SHRUNK_PLAN;
 use rashomon_plan::{Plan, registry};
 use rashomon_results::RunFolder;
-use rashomon_results::report::BugReport;
+use rashomon_report::BugReport;
 use rashomon_search::shrink::live::{history, sentence};
 
 use super::{Summary, repeat_command};

@@ -7,10 +7,11 @@ use std::ops::ControlFlow;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
+use rashomon_report::index;
 use indicatif::ProgressBar;
 use rashomon_live::logging::OrLog;
 use rashomon_plan::Plan;
-use rashomon_results::{RunFolder, RunVerdict, index};
+use rashomon_results::{RunFolder, RunVerdict};
 use rashomon_run::interpreter::InterpreterError;
 use rashomon_run::progress::NoObserver;
 use rashomon_run::{FinishedRun, RunError};

@@ -3,9 +3,10 @@
 use std::path::Path;
 use std::sync::atomic::AtomicBool;
 
+use rashomon_report::index;
 use rashomon_core::Validity;
 use rashomon_plan::{Plan, Schedule};
-use rashomon_results::{RunFolder, Shrunk, Size, index};
+use rashomon_results::{RunFolder, Shrunk, Size};
 use rashomon_run::progress::NoObserver;
 use rashomon_run::{FinishedRun, RunError, Settings, scheduled_in};
 
@@ -43,7 +44,7 @@ pub fn keep(
     let kept = if outcome.verdict.valid == Validity::Invalid {
         outcome.folder.adopt(&original.folder)?;
         // The report links to the original.
-        outcome.folder.write_report()?;
+        rashomon_report::write(&outcome.folder)?;
         Kept { outcome, shrunk: Ok(schedule.shrunk.expect("the schedule was shrunk")) }
     } else {
         outcome.folder.remove()?;
