@@ -11,7 +11,8 @@ use rashomon_checkers::formats::{
 };
 use rashomon_checkers::{Budget, Question, check, check_stream, checker_for};
 use rashomon_core::rpc::{self, Body};
-use rashomon_plan::registry::{Extensions, Folder, Program, Selection, extend};
+use rashomon_plan::registry::{Extensions, extend};
+use rashomon_system_file::{Folder, Program, Selection};
 
 /// The name of a parser, its function, and valid inputs.
 pub(crate) type Parser = (&'static str, fn(&[u8]), &'static [&'static str]);

@@ -6,8 +6,8 @@ mod sample;
 
 use std::time::Duration;
 
-use rashomon_results::logs::{LogLine, NodeLog};
 use rashomon_report::{Parts, render_parts};
+use rashomon_results::logs::{LogLine, NodeLog};
 use sample::{Wanted, sample};
 
 fn main() -> std::io::Result<()> {

@@ -23,7 +23,10 @@ pub use model::verdict::{
     Coverage, Ended, MixSpan, Note, NoteKind, Overlap, RunInfo, RunVerdict, SeededBug, SeenBehaviour,
     ToleratedFailure, Totals, UsedImage,
 };
-pub use model::{anomalies, faults, losses, plan, systems, trails, assertions, comparison, logs, measurement, services, trials, untested, verdict};
+pub use model::{
+    anomalies, assertions, comparison, faults, logs, losses, measurement, plan, services, systems, trails,
+    trials, untested, verdict,
+};
 pub use rashomon_core::{ErrorCount, ErrorTally};
 pub use store::{
     Finding, HistoryWriter, JudgedTimeline, LinkReport, Network, NodeReport, RecoveryWriter, RunFolder,

@@ -45,7 +45,7 @@ impl Driver {
     ) -> Result<Driver, CommandError> {
         let plans: Vec<&Plan> = plans.into_iter().collect();
         if environment == Environment::Processes && plans.iter().any(|plan| plan.fabric == FabricKind::Tun) {
-            rashomon_run::acquire_tun().map_err(|error| {
+            rashomon_live::acquire_tun().map_err(|error| {
                 CommandError::harness(&format!("--fabric tun does not work here: {error}"))
             })?;
         }

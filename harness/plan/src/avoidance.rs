@@ -8,6 +8,7 @@ use rashomon_core::{FaultKind, Point};
 use rashomon_results::{UntestedFault, counted};
 use serde::{Deserialize, Serialize};
 
+use crate::derives::JsonSchema;
 use crate::is_first_start;
 
 /// The number of consecutive known failures after which crashes during the first start are left out.
@@ -18,13 +19,11 @@ const FAULTS: usize = 3;
 const NAMED: usize = 3;
 
 /// The faults after which known failures have ended runs.
-#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
-#[cfg_attr(feature = "live", derive(schemars::JsonSchema))]
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(transparent)]
 pub struct Avoidance(Vec<Failure>);
 
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
-#[cfg_attr(feature = "live", derive(schemars::JsonSchema))]
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "kebab-case", deny_unknown_fields)]
 struct Failure {
     fault: FaultKind,

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 
 use rashomon_core::{DiskKind, Disruption, FabricKind, Fault, FaultKind, Link, Need, NodeId, Target};
 
-use crate::{ExternalProgram, System};
+use crate::{ExternalProgram, Machine, System};
 
 /// A message that explains why a world cannot inject some faults, and what the user can change to get them.
 type Unsupported = Cow<'static, str>;
@@ -39,6 +39,8 @@ pub(crate) struct Capabilities {
     clocks: Result<(), Unsupported>,
     /// Single threads can be held.
     threads: Result<(), Unsupported>,
+    /// See [`Machine::holdable_calls`].
+    pub holdable_calls: fn() -> Vec<&'static str>,
     /// Disks can stop a node at a file operation.
     pub crash_points: Result<(), Unsupported>,
     /// The faults that pods or hosts cannot get.
@@ -59,6 +61,7 @@ impl Capabilities {
         disks: Ok(()),
         clocks: Ok(()),
         threads: Err(Cow::Borrowed("only the threads of a program can be held; a reference system has none")),
+        holdable_calls: Vec::new,
         crash_points: Err(Cow::Borrowed("only the disk of a program has them")),
         refusals: BTreeMap::new(),
         is_experiment: false,
@@ -69,10 +72,11 @@ impl Capabilities {
     pub(crate) fn of(
         system: &System,
         environment: Environment,
+        machine: Machine,
         fabric: FabricKind,
         disk: Option<DiskKind>,
     ) -> Capabilities {
-        let mut world = Capabilities::SIMULATION;
+        let mut world = Capabilities { holdable_calls: machine.holdable_calls, ..Capabilities::SIMULATION };
         if environment != Environment::Processes {
             return world;
         }
@@ -81,19 +85,18 @@ impl Capabilities {
             let crash_points = Err("pods and hosts have none".into());
             return Capabilities { client_links, crash_points, refusals, ..world };
         }
-        #[cfg(feature = "live")]
         if let Some(disk) = disk {
             // Programs have real disks and clocks, so their faults depend on the machine.
-            world.power = rashomon_live::check_disk(disk).map_err(|error| error.to_string().into());
+            world.power = (machine.check_disk)(disk).map_err(Cow::Owned);
             world.space.clone_from(&world.power);
             world.crash_points = if disk == DiskKind::Ext4 {
                 Err("the disk `ext4` has none; the default disk needs FUSE, see `rashomon doctor`".into())
             } else {
                 world.power.clone()
             };
-            world.disks = rashomon_live::check_slow_disks().map_err(|error| error.to_string().into());
-            world.threads = rashomon_live::check_threads().map_err(|error| error.to_string().into());
-            world.clocks = rashomon_live::check_clocks().map_err(|error| error.to_string().into());
+            world.disks = (machine.check_slow_disks)().map_err(Cow::Owned);
+            world.threads = (machine.check_threads)().map_err(Cow::Owned);
+            world.clocks = (machine.check_clocks)().map_err(Cow::Owned);
         }
         if fabric == FabricKind::Loopback {
             world.client_links = Err(Cow::Borrowed(

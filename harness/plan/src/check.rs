@@ -226,7 +226,7 @@ pub(crate) fn recorded(
             ([Duration::ZERO; 4], [0; 4])
         }
         Disruption::Preempt { calls, .. } => {
-            programs::can_hold(calls)?;
+            programs::can_hold(calls, world)?;
             ([Duration::ZERO; 4], [0; 4])
         }
         Disruption::Wipe { nodes: wiped } => {
@@ -400,7 +400,6 @@ fn probe_exists(on: &ProbeMatch, system: &System) -> Result<(), String> {
         SystemKind::ReferenceAsBlackBox(_) | SystemKind::Maelstrom | SystemKind::Service => {
             fields_among(&ProbeKind::OBSERVED)?
         }
-        #[cfg(feature = "live")]
         SystemKind::Program { program, .. } => match program.event_fields(&on.probe) {
             Some(fields) => fields,
             // The events that a program sends through an SDK are not known before the run, so the interpreter
@@ -461,7 +460,7 @@ fn names_exist(fault: &Fault, system: &System, nodes: u16, world: &Capabilities)
             Err("a bandwidth of 0; use isolate or partition to cut links".to_owned())
         }
         Fault::Wipe { target: Target::Nodes(wiped) } => wipeable(wiped, system, nodes, world),
-        Fault::Preempt { calls, .. } => programs::can_hold(calls),
+        Fault::Preempt { calls, .. } => programs::can_hold(calls, world),
         Fault::SlowNode { factor, .. } => slowdown(*factor),
         Fault::Clock { skew, .. } => skew.validate().map_err(|error| error.to_string()),
         Fault::Loss { percent, .. }

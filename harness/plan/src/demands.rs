@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use rashomon_core::FaultKind;
 
-use crate::{Faults, Nemesis, PlanError, PlanFile, System, defaults, overlay};
+use crate::{Faults, Nemesis, PlanError, PlanFile, System, overlay};
 
 /// The basis for choosing the machine of a command. Unlike a plan, it needs no installed program.
 #[derive(Debug)]
@@ -24,8 +24,10 @@ impl Demands {
         mut faults: Faults,
     ) -> Result<Demands, PlanError> {
         let mut fields = overlay(file, flags);
-        if let Some(system) = program {
-            fields = defaults::complete(fields, system, &mut faults)?;
+        if let Some(system) = program
+            && let Some(program) = system.kind.external()
+        {
+            fields = program.complete_plan(fields, system, &mut faults)?;
         }
         // Scenarios choose their own faults, and a point needs the disk or the network.
         let is_open = !fields.scenarios.is_empty()

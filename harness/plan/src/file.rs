@@ -4,8 +4,6 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 use std::time::Duration;
 
-#[cfg(feature = "live")]
-use humantime::parse_duration;
 use rashomon_core::{
     DiskKind, Disruption, FabricKind, Fault, FaultId, FaultKind, Map, NodeId, NodeNames, Point, Roles, Value,
 };
@@ -15,17 +13,17 @@ use thiserror::Error;
 
 use super::{AdaptiveOptions, MaxDown, Mixes, Pacing, Random, Timed};
 use crate::Learned;
+use crate::derives::{Args, JsonSchema};
 
 /// The options of a run, from flags, a plan file or the `[defaults]` of a system file.
 ///
 /// Everything is optional, and only the types are checked. A field is also a flag unless it has `arg(skip)`,
 /// and its comment is the help text. A field that is not set must not be serialized.
-#[derive(Clone, Debug, Default, Serialize, Deserialize)]
-#[cfg_attr(feature = "live", derive(clap::Args, schemars::JsonSchema))]
+#[derive(Clone, Debug, Default, Serialize, Deserialize, Args, JsonSchema)]
 #[serde(rename_all = "kebab-case", deny_unknown_fields)]
 pub struct PlanFile {
     /// The version of the format: 1.
-    #[cfg_attr(feature = "live", arg(skip))]
+    #[arg(skip)]
     pub version: u32,
     /// A system file, a Compose file, or a name from `rashomon list systems`.
     ///
@@ -36,148 +34,147 @@ pub struct PlanFile {
     ///
     /// Default: the system's own number.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[cfg_attr(feature = "live", arg(long, short, help_heading = "System"))]
+    #[arg(long, short, help_heading = "System")]
     pub nodes: Option<u16>,
     /// What clients request; see `rashomon list workloads`.
     ///
     /// Default: the system's first workload.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[cfg_attr(feature = "live", arg(long, short, value_name = "NAME", help_heading = "Workload"))]
+    #[arg(long, short, value_name = "NAME", help_heading = "Workload")]
     pub workload: Option<String>,
     /// A text for the workload word-count, which this selects. The result is counts.txt in the run's folder.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[cfg_attr(feature = "live", arg(long, value_name = "FILE", help_heading = "Workload"))]
+    #[arg(long, value_name = "FILE", help_heading = "Workload")]
     pub input: Option<String>,
     /// The isolation level that the system promises for transactions, such as snapshot-isolation.
     ///
     /// Default: the level that the system declares, or else strict-serializable.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[cfg_attr(feature = "live", arg(long, value_name = "LEVEL", help_heading = "Workload"))]
+    #[arg(long, value_name = "LEVEL", help_heading = "Workload")]
     pub isolation: Option<String>,
     /// How long clients send requests, such as `30s`.
     ///
     /// Default: 15s; for programs, until each service has had its trials.
     #[serde(default, with = "humantime_serde", skip_serializing_if = "Option::is_none")]
-    #[cfg_attr(
-        feature = "live",
-        arg(long, short, value_name = "TIME", value_parser = parse_duration, help_heading = "Workload")
+    #[arg(
+        long,
+        short,
+        value_name = "TIME",
+        value_parser = humantime::parse_duration,
+        help_heading = "Workload"
     )]
-    #[cfg_attr(feature = "live", schemars(with = "Option<String>"))]
+    #[schemars(with = "Option<String>")]
     pub time_limit: Option<Duration>,
     /// Let the time limit and the faults last longer by the time that a busy machine takes away.
     ///
     /// This is for regression tests on shared machines. The variable `RASHOMON_STRETCH=1` sets it too.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
-    #[cfg_attr(feature = "live", arg(long, help_heading = "Faults"))]
+    #[arg(long, help_heading = "Faults")]
     pub stretch: bool,
     /// Operations per second over all clients; 0 is unlimited.
     ///
     /// Default: 500, and for a program also spells without a limit.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[cfg_attr(feature = "live", arg(long, short, help_heading = "Workload"))]
+    #[arg(long, short, help_heading = "Workload")]
     pub rate: Option<u32>,
     /// The number of concurrent clients.
     ///
     /// Default: two per node, and at least 10 for a program.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[cfg_attr(feature = "live", arg(long, short, help_heading = "Workload"))]
+    #[arg(long, short, help_heading = "Workload")]
     pub concurrency: Option<usize>,
     /// Whether half of the clients keep using one node even when a fault cuts it off, with an extra read-only
     /// client for each node. This keeps requests flowing on both sides of a partition.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[cfg_attr(feature = "live", arg(skip))]
+    #[arg(skip)]
     pub both_sides: Option<bool>,
     /// Test a reference system like an external program: without probes, invariants and the plans of bugs.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
-    #[cfg_attr(feature = "live", arg(long, conflicts_with = "behaviour", help_heading = "System"))]
+    #[arg(long, conflicts_with = "behaviour", help_heading = "System")]
     pub black_box: bool,
     /// The options of the workload, such as `reads = "90%"`; see `rashomon list workloads`.
     #[serde(default, skip_serializing_if = "Map::is_empty")]
-    #[cfg_attr(feature = "live", arg(skip))]
+    #[arg(skip)]
     pub workload_options: Map<String, Value>,
     /// How a test of a program varies the other options of the workload.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[cfg_attr(feature = "live", arg(skip))]
+    #[arg(skip)]
     pub mixes: Option<Mixes>,
     /// What is measured, and its limits.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[cfg_attr(feature = "live", command(flatten))]
+    #[command(flatten)]
     pub measure: Option<super::Measure>,
     /// The seed of all random choices.
     ///
     /// Default: a new one, which is printed. With --seeds, `test` and `sim` start at 0.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[cfg_attr(feature = "live", arg(long, short, help_heading = "Repeating a run"))]
+    #[arg(long, short, help_heading = "Repeating a run")]
     pub seed: Option<u64>,
     /// How real nodes are connected: `loopback` or `tun`.
     ///
     /// `tun` gives each node its own network, and needs root or user namespaces; see `rashomon doctor`.
     /// Default: `tun` for programs if it works, or else `loopback`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[cfg_attr(feature = "live", arg(long, help_heading = "Faults"))]
+    #[arg(long, help_heading = "Faults")]
     pub fabric: Option<FabricKind>,
     /// What a power failure may do to the files of a program: `default`, `strict` or `ext4`.
     ///
     /// `default` allows what ext4 or XFS may do, and `strict` what POSIX allows. Both need /dev/fuse.
     /// `ext4` is the real file system, and needs root. It is the default without FUSE, and for `compare`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[cfg_attr(feature = "live", arg(long, help_heading = "Faults"))]
+    #[arg(long, help_heading = "Faults")]
     pub disk: Option<DiskKind>,
     /// Enable a seeded bug; see `rashomon list bugs`.
     ///
     /// May be given more than once.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    #[cfg_attr(feature = "live", arg(long = "bug", value_name = "NAME", help_heading = "System"))]
+    #[arg(long = "bug", value_name = "NAME", help_heading = "System")]
     pub bugs: Vec<String>,
     /// Use the plan that provokes allowed behaviour which looks like a bug; see `rashomon list behaviours`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[cfg_attr(feature = "live", arg(long, value_name = "NAME", help_heading = "System"))]
+    #[arg(long, value_name = "NAME", help_heading = "System")]
     pub behaviour: Option<String>,
     /// The system's options.
     #[serde(default, skip_serializing_if = "Map::is_empty")]
-    #[cfg_attr(feature = "live", arg(skip))]
+    #[arg(skip)]
     pub options: Map<String, Value>,
     /// Values that override the `[settings]` of a system file.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
-    #[cfg_attr(feature = "live", arg(skip))]
+    #[arg(skip)]
     pub settings: BTreeMap<String, String>,
     /// How fast machines and network are in simulation.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[cfg_attr(feature = "live", arg(skip))]
+    #[arg(skip)]
     pub simulation: Option<Simulation>,
     /// Which faults, and when.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[cfg_attr(feature = "live", arg(skip))]
+    #[arg(skip)]
     pub nemesis: Option<Nemesis>,
     /// How many nodes random faults may make unavailable at once.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[cfg_attr(feature = "live", arg(skip))]
+    #[arg(skip)]
     pub max_down: Option<MaxDown>,
     /// The scenarios to run after the faults, or `all` or `none`; see `rashomon list scenarios`.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    #[cfg_attr(
-        feature = "live",
-        arg(long = "scenario", value_name = "NAMES", value_delimiter = ',', help_heading = "Faults")
-    )]
+    #[arg(long = "scenario", value_name = "NAMES", value_delimiter = ',', help_heading = "Faults")]
     pub scenarios: Vec<String>,
     /// Whether to add the scenarios in which no node fails permanently. A sweep chooses this by seed, and
     /// `--scenario all` or `none` sets it.
     #[serde(skip)]
-    #[cfg_attr(feature = "live", arg(skip))]
+    #[arg(skip)]
     pub liveness: Option<bool>,
     /// Whether the scenario `failover` is added if possible. With `liveness`, all scenarios are added.
     #[serde(skip)]
-    #[cfg_attr(feature = "live", arg(skip))]
+    #[arg(skip)]
     pub failover: Option<bool>,
     /// The command that repeats the run. It is for people and ignored when the file is read.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[cfg_attr(feature = "live", arg(skip))]
+    #[arg(skip)]
     pub command: Option<String>,
 }
 
 /// The properties of simulated machines and networks.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[cfg_attr(feature = "live", derive(schemars::JsonSchema))]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(default, rename_all = "kebab-case", deny_unknown_fields)]
 pub struct Simulation {
     /// The latencies of the simulation.
@@ -194,13 +191,12 @@ pub struct Simulation {
     /// The time at which a run checks whether too few operations have succeeded to prove anything. If so,
     /// random faults stop for half of this time, and clients use longer timeouts for the rest of the run.
     #[serde(with = "humantime_serde", skip_serializing_if = "Option::is_none")]
-    #[cfg_attr(feature = "live", schemars(with = "Option<String>"))]
+    #[schemars(with = "Option<String>")]
     pub backoff_at: Option<Duration>,
 }
 
 /// Which faults are injected, and when.
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
-#[cfg_attr(feature = "live", derive(schemars::JsonSchema))]
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(try_from = "NemesisFile", into = "NemesisFile")]
 #[expect(clippy::large_enum_variant, reason = "a plan has only one")]
 pub enum Nemesis {
@@ -257,8 +253,7 @@ impl Nemesis {
 }
 
 /// A fault of another run, to be injected at the same time.
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
-#[cfg_attr(feature = "live", derive(schemars::JsonSchema))]
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct RecordedFault {
     /// The fault's id in the original run, which seeds its random decisions. The default is its index in the
@@ -267,11 +262,11 @@ pub struct RecordedFault {
     pub id: Option<u32>,
     /// When the fault starts.
     #[serde(with = "humantime_serde")]
-    #[cfg_attr(feature = "live", schemars(with = "String"))]
+    #[schemars(with = "String")]
     pub at: Duration,
     /// When the fault is healed; by default at the end of the run.
     #[serde(default, with = "humantime_serde", skip_serializing_if = "Option::is_none")]
-    #[cfg_attr(feature = "live", schemars(with = "Option<String>"))]
+    #[schemars(with = "Option<String>")]
     pub until: Option<Duration>,
     /// The point that a node must reach, after `at`, before the fault is injected.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -300,20 +295,19 @@ pub struct Script {
 }
 
 /// A nemesis as written: `kinds` with options, or a `script`, or `recorded` faults.
-#[derive(Clone, Debug, Default, Serialize, Deserialize)]
-#[cfg_attr(feature = "live", derive(schemars::JsonSchema))]
+#[derive(Clone, Debug, Default, Serialize, Deserialize, JsonSchema)]
 #[serde(default, rename_all = "kebab-case", deny_unknown_fields)]
 #[expect(clippy::struct_excessive_bools, reason = "each is a key of the file")]
 struct NemesisFile {
     #[serde(skip_serializing_if = "Option::is_none")]
     kinds: Option<Vec<FaultKind>>,
     #[serde(with = "humantime_serde", skip_serializing_if = "Option::is_none")]
-    #[cfg_attr(feature = "live", schemars(with = "Option<String>"))]
+    #[schemars(with = "Option<String>")]
     interval: Option<Duration>,
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     clients: bool,
     #[serde(with = "humantime_serde", skip_serializing_if = "Option::is_none")]
-    #[cfg_attr(feature = "live", schemars(with = "Option<String>"))]
+    #[schemars(with = "Option<String>")]
     late: Option<Duration>,
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     triggered: bool,
@@ -326,7 +320,7 @@ struct NemesisFile {
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     adaptive: bool,
     #[serde(with = "humantime_serde", skip_serializing_if = "Option::is_none")]
-    #[cfg_attr(feature = "live", schemars(with = "Option<String>"))]
+    #[schemars(with = "Option<String>")]
     at_least: Option<Duration>,
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     search: bool,
@@ -437,8 +431,7 @@ impl From<Nemesis> for NemesisFile {
 }
 
 /// One fault of a script.
-#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
-#[cfg_attr(feature = "live", derive(schemars::JsonSchema))]
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "kebab-case", deny_unknown_fields)]
 pub struct ScriptStep {
     /// The name by which other steps refer to it.
@@ -446,14 +439,14 @@ pub struct ScriptStep {
     pub name: Option<String>,
     /// Injects the fault at this time after the start.
     #[serde(default, with = "humantime_serde", skip_serializing_if = "Option::is_none")]
-    #[cfg_attr(feature = "live", schemars(with = "Option<String>"))]
+    #[schemars(with = "Option<String>")]
     pub at: Option<Duration>,
     /// Injects the fault when a node emits this probe.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub on: Option<ProbeMatch>,
     /// The delay between the trigger and the injection.
     #[serde(default, with = "humantime_serde", skip_serializing_if = "is_zero")]
-    #[cfg_attr(feature = "live", schemars(with = "String"))]
+    #[schemars(with = "String")]
     pub after: Duration,
     /// The steps that must all be injected before this step.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
@@ -476,7 +469,7 @@ pub struct ScriptStep {
     pub heal: Vec<String>,
     /// How long the fault stays active; by default to the end of the run.
     #[serde(default, rename = "for", with = "humantime_serde", skip_serializing_if = "Option::is_none")]
-    #[cfg_attr(feature = "live", schemars(with = "Option<String>"))]
+    #[schemars(with = "Option<String>")]
     pub lasts: Option<Duration>,
     /// Whether the step waits for its trigger again after it is healed.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
@@ -488,8 +481,7 @@ fn is_zero(duration: &Duration) -> bool {
 }
 
 /// A pattern for probes that trigger a fault.
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
-#[cfg_attr(feature = "live", derive(schemars::JsonSchema))]
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct ProbeMatch {
     /// The name of the probe.

@@ -12,10 +12,10 @@ use rashomon_results::PointCoverage;
 use serde::{Deserialize, Serialize};
 
 use super::Avoidance;
+use crate::derives::JsonSchema;
 
 /// The observations of one or more runs with the adaptive nemesis.
-#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
-#[cfg_attr(feature = "live", derive(schemars::JsonSchema))]
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(default, rename_all = "kebab-case", deny_unknown_fields)]
 pub struct Learned {
     /// The reaction to each kind of fault.
@@ -26,7 +26,7 @@ pub struct Learned {
     pub trials: BTreeMap<String, u32>,
     /// The crash points and message points, and how often each was tried.
     #[serde(with = "points", skip_serializing_if = "PointCoverage::is_empty")]
-    #[cfg_attr(feature = "live", schemars(with = "points::Listing"))]
+    #[schemars(with = "points::Listing")]
     pub points: PointCoverage,
     /// The crash points that were seen only in a rare state, by the name of that state.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
@@ -42,14 +42,14 @@ mod points {
     use rashomon_results::{PointCoverage, Tries};
     use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
-    #[derive(Serialize, Deserialize)]
-    #[cfg_attr(feature = "live", derive(schemars::JsonSchema))]
+    use crate::derives::JsonSchema;
+
+    #[derive(Serialize, Deserialize, JsonSchema)]
     pub(super) struct Listing {
         points: Vec<Row>,
     }
 
-    #[derive(Serialize, Deserialize)]
-    #[cfg_attr(feature = "live", derive(schemars::JsonSchema))]
+    #[derive(Serialize, Deserialize, JsonSchema)]
     #[serde(rename_all = "kebab-case", deny_unknown_fields)]
     struct Row {
         point: Point,
@@ -94,8 +94,7 @@ mod points {
 
 /// The result of waiting for the system to react to a fault. The order of the variants matters: when results
 /// are merged, the greater one is kept.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
-#[cfg_attr(feature = "live", derive(schemars::JsonSchema))]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "kebab-case")]
 pub enum Reaction {
     /// The fault blocked no write, so the system did not need to react.
@@ -103,13 +102,13 @@ pub enum Reaction {
     /// Writes were still blocked after this time.
     NotWithin(
         #[serde(with = "humantime_serde")]
-        #[cfg_attr(feature = "live", schemars(with = "String"))]
+        #[schemars(with = "String")]
         Duration,
     ),
     /// Blocked writes succeeded again after this time.
     After(
         #[serde(with = "humantime_serde")]
-        #[cfg_attr(feature = "live", schemars(with = "String"))]
+        #[schemars(with = "String")]
         Duration,
     ),
 }

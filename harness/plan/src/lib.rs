@@ -7,38 +7,33 @@
 mod capabilities;
 mod check;
 mod clocks;
-#[cfg(feature = "live")]
-mod defaults;
-#[cfg(feature = "live")]
 mod demands;
+mod derives;
 mod experiment;
 mod external;
 mod file;
 mod input;
 mod kinds;
+mod known;
 mod machine;
 mod measure;
 mod mixes;
-#[cfg(feature = "live")]
-pub mod portable;
 mod points;
 mod programs;
 mod random;
 pub mod replay;
-#[cfg(feature = "live")]
-mod schema;
 pub mod scenarios;
 mod shell;
 mod system;
 mod timetable;
-#[cfg(feature = "live")]
-mod values;
 mod learned;
 mod avoidance;
 pub mod draw;
 pub mod registry;
 pub mod schedule;
 pub mod secrets;
+#[cfg(feature = "cli")]
+pub mod system_files;
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -61,7 +56,6 @@ pub use capabilities::Environment;
 pub(crate) use check::recorded as check_recorded;
 pub use check::{LEAST_LATE, exists};
 pub use clocks::{Clocks, PlannedTime, TIME_TOLERANCE};
-#[cfg(feature = "live")]
 pub use demands::Demands;
 pub use external::{CustomWorkloadInfo, ExternalProgram, ValueCodec};
 pub(crate) use file::line_of;
@@ -70,23 +64,19 @@ pub use file::{
     read, read_with_names, resolve_names,
 };
 pub use input::Input;
-#[cfg(feature = "live")]
-pub(crate) use kinds::PROGRAM_KINDS;
 use kinds::default_kinds;
 pub use kinds::{KindList, KindListError, parse_kinds};
 pub(crate) use kinds::{is_applicable, is_possible};
+pub use known::{KnownEntry, stored_pattern};
 pub use learned::{Learned, Reaction};
+pub use machine::Machine;
 pub use measure::Measure;
 use mixes::AskedLoad;
 pub use mixes::{Mixes, RecordedMix};
 pub use points::{LONG_ROUND, is_first_start, is_removal, round_name, takes_crash_point};
 pub use schedule::Schedule;
-#[cfg(feature = "live")]
-pub use schema::{plan_schema, system_file_schema};
 pub use system::{System, SystemKind};
 pub use timetable::{SLOW_BEFORE_POWER_OFF, Timetable};
-#[cfg(feature = "live")]
-pub(crate) use values::check_value_size;
 
 /// The default faults. A short run uses only the first of them.
 pub const DEFAULT_KINDS: [FaultKind; 4] =
@@ -103,6 +93,8 @@ pub struct Faults {
     pub interval: Option<Duration>,
     /// Where the run happens, which decides which faults are possible.
     pub environment: Environment,
+    /// The machine that runs the processes.
+    pub machine: Machine,
 }
 
 impl Faults {
@@ -234,6 +226,8 @@ pub struct Plan {
     pub fabric: FabricKind,
     /// The kind of disk that a program gets, if a fault needs one.
     pub disk: DiskKind,
+    /// The machine for which the plan was made.
+    pub machine: Machine,
     /// The faults that the plan leaves out, because this machine, user or fabric cannot inject them.
     pub impossible_faults: Vec<UntestedFault>,
     /// The seeded bugs to enable.
@@ -451,14 +445,14 @@ impl Plan {
         let named_options = asked.workload_options.clone();
         // The empty token matches the first line of the file.
         let name = system_name(&asked).map_err(|reason| wrong("", reason))?;
-        let system = programs::find_system(&name, system, &asked, wrong)?;
-        #[cfg(feature = "live")]
-        let given = asked.clone();
-        #[cfg(feature = "live")]
-        let wrong = |token: &str, reason| defaults::locate(wrong(token, reason), token, &system, &given);
-        #[cfg(feature = "live")]
-        {
-            asked = defaults::complete(asked, &system, &mut faults)?;
+        let system = programs::find_system(&name, system, &asked, faults.machine, wrong)?;
+        let (program, given) = (system.kind.external(), asked.clone());
+        let wrong = |token: &str, reason| match program {
+            Some(program) => program.locate_error(wrong(token, reason), token, &given),
+            None => wrong(token, reason),
+        };
+        if let Some(program) = program {
+            asked = program.complete_plan(asked, &system, &mut faults)?;
         }
         let clocks = Clocks::of(&asked, &faults);
         if asked.input.is_some() && asked.workload.is_none() {
@@ -492,7 +486,8 @@ impl Plan {
             .map_err(|reason| wrong("\"nodes\"", reason))?;
         let (mixes, concurrency) = Mixes::new(&asked, &system, nodes, load.has_rate);
         check::concurrency(concurrency).map_err(|reason| wrong("\"concurrency\"", reason))?;
-        let mut world = Capabilities::of(&system, faults.environment, choice.fabric, choice.disk);
+        let machine = faults.machine;
+        let mut world = Capabilities::of(&system, faults.environment, machine, choice.fabric, choice.disk);
         world.is_experiment = asked.measure.is_some_and(|measure| measure.experiment);
         let seed = Seed(asked.seed.unwrap_or(fresh_seed));
         if is_search && let Some(pool) = &mut faults.kinds {
@@ -525,6 +520,7 @@ impl Plan {
             seed,
             fabric: choice.fabric,
             disk: choice.disk.unwrap_or_default(),
+            machine,
             impossible_faults: choice.impossible(&system, nodes, &world),
             bugs: asked.bugs.clone(),
             behaviour: asked.behaviour.clone(),

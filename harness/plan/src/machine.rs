@@ -1,15 +1,59 @@
-//! Chooses the best fabric for this machine and user, and finds the faults that a plan must leave out.
+//! What a plan asks of its machine. The answers decide its fabric, its disk, and the faults it leaves out.
+
+use std::collections::BTreeMap;
 
 use rashomon_core::{DiskKind, FabricKind, FaultKind};
-#[cfg(feature = "live")]
-use rashomon_live::{best_disk, check_tun};
 use rashomon_results::UntestedFault;
 
 use super::{
-    Capabilities, DEFAULT_KINDS, Environment, ExternalProgram, Faults, Nemesis, Plan, PlanFile,
+    Capabilities, DEFAULT_KINDS, Environment, ExternalProgram, Faults, Nemesis, Plan, PlanError, PlanFile,
     is_applicable, programs,
 };
 use crate::System;
+
+/// The machine that runs the processes of a plan, as the caller knows it.
+///
+/// A check can be slow or have side effects, so a plan calls each function only when it needs the answer. An
+/// error says why the machine lacks something. The default machine cannot start processes.
+#[derive(Clone, Copy, Debug)]
+pub struct Machine {
+    /// Reads the system file of a program with these settings. That may need a container engine or a cluster.
+    pub read_program: fn(&str, &Settings) -> Result<System, PlanError>,
+    /// Checks the `tun` network. The argument says whether a role runs as another user.
+    pub check_tun: fn(bool) -> Result<(), String>,
+    /// The kind of disk that a program gets by default.
+    pub best_disk: fn() -> DiskKind,
+    /// Checks that a program can have this kind of disk.
+    pub check_disk: fn(DiskKind) -> Result<(), String>,
+    /// Checks that the syncs of a program can be delayed.
+    pub check_slow_disks: fn() -> Result<(), String>,
+    /// Checks that the threads of a program can be held.
+    pub check_threads: fn() -> Result<(), String>,
+    /// Checks that the clocks of a program can be changed.
+    pub check_clocks: fn() -> Result<(), String>,
+    /// The system calls before which a thread can be held.
+    pub holdable_calls: fn() -> Vec<&'static str>,
+}
+
+/// Values that override the `[settings]` of a system file.
+type Settings = BTreeMap<String, String>;
+
+impl Default for Machine {
+    fn default() -> Machine {
+        const REASON: &str = "this machine cannot start processes";
+        let refuse = || Err(REASON.to_owned());
+        Machine {
+            read_program: |name, _| Err(PlanError::of_flags(format!("{name} is a program, and {REASON}"))),
+            check_tun: |_| Err(REASON.to_owned()),
+            best_disk: DiskKind::default,
+            check_disk: |_| Err(REASON.to_owned()),
+            check_slow_disks: refuse,
+            check_threads: refuse,
+            check_clocks: refuse,
+            holdable_calls: Vec::new,
+        }
+    }
+}
 
 /// The network backend and disk chosen for a plan, and the faults that it would have on a machine without
 /// limits.
@@ -30,9 +74,9 @@ impl Choice {
         let prefers_tun = system.kind.is_black_box() && is_real || system.kind.is_program();
         let has_user = system.kind.external().is_some_and(ExternalProgram::has_user);
         let (fabric, tun_error) = match asked.fabric {
-            None if prefers_tun => match check_tun(has_user) {
+            None if prefers_tun => match (faults.machine.check_tun)(has_user) {
                 Ok(()) => (FabricKind::Tun, None),
-                Err(error) => (FabricKind::Loopback, Some(error.to_string())),
+                Err(error) => (FabricKind::Loopback, Some(error)),
             },
             fabric => (fabric.unwrap_or_default(), None),
         };
@@ -45,7 +89,7 @@ impl Choice {
             }
             (None, None) => [&DEFAULT_KINDS[..], &system.extra_faults].concat(),
         };
-        let disk = system.kind.is_program().then(|| asked.disk.unwrap_or_else(best_disk));
+        let disk = system.kind.is_program().then(|| asked.disk.unwrap_or_else(faults.machine.best_disk));
         Choice { fabric, disk, tun_error, wanted }
     }
 
@@ -82,16 +126,6 @@ impl Choice {
         };
         self.wanted.iter().filter_map(impossible).collect()
     }
-}
-
-#[cfg(not(feature = "live"))]
-fn check_tun(_has_user: bool) -> Result<(), &'static str> {
-    Err("this build cannot start processes")
-}
-
-#[cfg(not(feature = "live"))]
-fn best_disk() -> DiskKind {
-    DiskKind::default()
 }
 
 impl Plan {

@@ -5,50 +5,42 @@ use std::time::Duration;
 use rashomon_results::measurement::{LIMITS, Metric};
 use serde::{Deserialize, Serialize};
 
+use crate::derives::{Args, JsonSchema};
+
 /// The field `measure` of a plan.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[cfg_attr(feature = "live", derive(clap::Args, schemars::JsonSchema))]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, Args, JsonSchema)]
 #[serde(default, rename_all = "kebab-case", deny_unknown_fields)]
 pub struct Measure {
     /// If set, the run is a measurement for `compare`. It begins with this much time without faults, and ends
     /// when the system has recovered from its faults.
     #[serde(with = "humantime_serde", skip_serializing_if = "Option::is_none")]
-    #[cfg_attr(feature = "live", arg(skip))]
-    #[cfg_attr(feature = "live", schemars(with = "Option<String>"))]
+    #[arg(skip)]
+    #[schemars(with = "Option<String>")]
     pub steady: Option<Duration>,
     /// Whether each client stays on the side of its first node in a partition, so that the availability of
     /// each side can be measured. `compare` turns this on, unless the plan turns it off.
     #[serde(skip_serializing_if = "Option::is_none")]
-    #[cfg_attr(feature = "live", arg(skip))]
+    #[arg(skip)]
     pub sides: Option<bool>,
     /// Whether faults may be more than the system promises to survive, or too weak to have an effect.
     /// `compare` turns this on.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
-    #[cfg_attr(feature = "live", arg(skip))]
+    #[arg(skip)]
     pub experiment: bool,
     /// Fail if reads or writes are not served for longer than this.
     #[serde(with = "humantime_serde", skip_serializing_if = "Option::is_none")]
-    #[cfg_attr(
-        feature = "live",
-        arg(long, value_name = "TIME", value_parser = humantime::parse_duration, help_heading = "Limits")
-    )]
-    #[cfg_attr(feature = "live", schemars(with = "Option<String>"))]
+    #[arg(long, value_name = "TIME", value_parser = humantime::parse_duration, help_heading = "Limits")]
+    #[schemars(with = "Option<String>")]
     pub max_outage: Option<Duration>,
     /// Fail if service returns later than this after the end of a fault.
     #[serde(with = "humantime_serde", skip_serializing_if = "Option::is_none")]
-    #[cfg_attr(
-        feature = "live",
-        arg(long, value_name = "TIME", value_parser = humantime::parse_duration, help_heading = "Limits")
-    )]
-    #[cfg_attr(feature = "live", schemars(with = "Option<String>"))]
+    #[arg(long, value_name = "TIME", value_parser = humantime::parse_duration, help_heading = "Limits")]
+    #[schemars(with = "Option<String>")]
     pub max_recovery: Option<Duration>,
     /// Fail if more than 1% of the requests take longer than this, from when they were due.
     #[serde(with = "humantime_serde", skip_serializing_if = "Option::is_none")]
-    #[cfg_attr(
-        feature = "live",
-        arg(long, value_name = "TIME", value_parser = humantime::parse_duration, help_heading = "Limits")
-    )]
-    #[cfg_attr(feature = "live", schemars(with = "Option<String>"))]
+    #[arg(long, value_name = "TIME", value_parser = humantime::parse_duration, help_heading = "Limits")]
+    #[schemars(with = "Option<String>")]
     pub max_p99: Option<Duration>,
 }
 

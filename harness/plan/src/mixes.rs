@@ -12,6 +12,7 @@ use rashomon_results::MixSpan;
 use rashomon_workloads::ValuesPerReply;
 use serde::{Deserialize, Serialize};
 
+use crate::derives::JsonSchema;
 use crate::{DEFAULT_RATE, ExternalProgram, Plan, PlanFile, System};
 
 /// The default number of clients for each node.
@@ -21,8 +22,7 @@ const CLIENTS_PER_NODE: usize = 2;
 const MIN_CLIENTS: usize = 10;
 
 /// How a run of a black box changes its mix.
-#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
-#[cfg_attr(feature = "live", derive(schemars::JsonSchema))]
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(default, rename_all = "kebab-case", deny_unknown_fields)]
 pub struct Mixes {
     /// Whether a mix may ignore the rate. Default: for a program, if no rate is set.
@@ -38,20 +38,19 @@ pub struct Mixes {
 }
 
 /// A mix of another run, to be used at the same time.
-#[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize)]
-#[cfg_attr(feature = "live", derive(schemars::JsonSchema))]
+#[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct RecordedMix {
     /// When the mix begins.
     #[serde(with = "humantime_serde")]
-    #[cfg_attr(feature = "live", schemars(with = "String"))]
+    #[schemars(with = "String")]
     pub at: Duration,
     /// When the mix ends.
     #[serde(with = "humantime_serde")]
-    #[cfg_attr(feature = "live", schemars(with = "String"))]
+    #[schemars(with = "String")]
     pub until: Duration,
     /// The options of the workload that differ from the plan's.
-    #[cfg_attr(feature = "live", schemars(with = "Map<String, Value>"))]
+    #[schemars(with = "Map<String, Value>")]
     pub mix: Mix,
 }
 

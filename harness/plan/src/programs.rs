@@ -5,7 +5,7 @@ use std::sync::Arc;
 use rashomon_core::{DataLoss, FaultKind, NodeId, Roles, Target, TestCommand};
 
 use super::external::{CustomWorkloadInfo, ValueCodec};
-use super::{ExternalProgram, Plan, PlanError, PlanFile};
+use super::{Capabilities, ExternalProgram, Machine, Plan, PlanError, PlanFile};
 use crate::{System, registry};
 
 impl Plan {
@@ -73,12 +73,12 @@ pub(super) fn find_system(
     name: &str,
     given: Option<Arc<System>>,
     asked: &PlanFile,
+    machine: Machine,
     wrong: impl Fn(&str, String) -> PlanError,
 ) -> Result<Arc<System>, PlanError> {
     let system = match given {
         Some(system) => system,
-        #[cfg(feature = "live")]
-        None if registry::is_program(name) => Arc::new(registry::read_program(name, &asked.settings)?),
+        None if registry::is_program(name) => Arc::new((machine.read_program)(name, &asked.settings)?),
         None => {
             let system = registry::system(name)
                 .map_err(|_| wrong(name, registry::unknown("system", name, registry::names())))?;
@@ -140,11 +140,8 @@ pub(super) fn supports(kind: FaultKind, system: &System) -> Result<(), String> {
 }
 
 /// Checks that `preempt` can hold a thread before each of these system calls.
-pub(super) fn can_hold(calls: &[String]) -> Result<(), String> {
-    #[cfg(feature = "live")]
-    let known = rashomon_live::holdable_calls();
-    #[cfg(not(feature = "live"))]
-    let known: Vec<&str> = Vec::new();
+pub(super) fn can_hold(calls: &[String], world: &Capabilities) -> Result<(), String> {
+    let known = (world.holdable_calls)();
     match calls.iter().find(|call| !known.contains(&call.as_str())) {
         Some(call) => Err(registry::unknown("call", call, known)),
         None => Ok(()),

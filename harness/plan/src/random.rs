@@ -6,6 +6,7 @@ use rashomon_core::FaultKind;
 use serde::{Deserialize, Serialize};
 
 use crate::Learned;
+use crate::derives::JsonSchema;
 
 /// Random faults.
 #[derive(Clone, Debug, Default, PartialEq)]
@@ -87,8 +88,7 @@ pub struct AdaptiveOptions {
 }
 
 /// How many nodes random faults may make unavailable at once.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[cfg_attr(feature = "live", derive(schemars::JsonSchema))]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "kebab-case")]
 pub enum MaxDown {
     /// Any number.

@@ -1,10 +1,10 @@
 //! Replaces secrets in text that enters the results.
 
-#[cfg(feature = "live")]
+#[cfg(feature = "cli")]
 pub use rashomon_system_file::secrets::redact;
 
 /// Only system files define secrets, so this build has none.
-#[cfg(not(feature = "live"))]
+#[cfg(not(feature = "cli"))]
 pub fn redact(text: &str) -> String {
     text.to_owned()
 }

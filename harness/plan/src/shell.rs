@@ -23,6 +23,7 @@ impl Plan {
         Capabilities::of(
             &self.system,
             environment,
+            self.machine,
             self.fabric,
             self.system.kind.is_program().then_some(self.disk),
         )

@@ -11,8 +11,6 @@ use rashomon_core::{
 };
 use rashomon_results::UsedImage;
 use rashomon_sim::{Config, SimWorld};
-#[cfg(feature = "live")]
-use rashomon_system_file::Program;
 use rashomon_workloads::{NoClients, WorkloadInfo};
 use serde::Serialize;
 
@@ -27,12 +25,11 @@ pub enum SystemKind {
     /// A reference system that is tested like a program: without its probes, invariants and plans.
     ReferenceAsBlackBox(AnySystem),
     /// An external program that a system file describes.
-    #[cfg(feature = "live")]
     Program {
         /// The path of the system file or the name of a built-in one, with the variant.
         file: String,
         /// The parsed file.
-        program: Arc<Program>,
+        program: Arc<dyn ExternalProgram>,
     },
     /// A program that speaks Maelstrom's protocol.
     Maelstrom,
@@ -60,19 +57,12 @@ impl SystemKind {
     /// The properties of a program.
     pub fn external(&self) -> Option<&dyn ExternalProgram> {
         match self {
-            #[cfg(feature = "live")]
             SystemKind::Program { program, .. } => Some(program.as_ref()),
             SystemKind::Reference(_)
             | SystemKind::ReferenceAsBlackBox(_)
             | SystemKind::Maelstrom
             | SystemKind::Service => None,
         }
-    }
-
-    /// The parsed system file of a program.
-    #[cfg(feature = "live")]
-    pub fn program(&self) -> Option<&Program> {
-        if let SystemKind::Program { program, .. } = self { Some(program) } else { None }
     }
 }
 
@@ -250,7 +240,6 @@ impl System {
 
     /// The word that selects the system on the command line and in plans: its name or its file.
     pub fn argument(&self) -> &str {
-        #[cfg(feature = "live")]
         if let SystemKind::Program { file, .. } = &self.kind {
             return file;
         }

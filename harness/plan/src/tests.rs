@@ -292,7 +292,11 @@ fn a_program_gets_the_faults_that_it_promises_to_survive_and_none_is_dropped_sil
             fabric: Some(FabricKind::Loopback),
             ..PlanFile::default()
         };
-        let faults = Faults { kinds: Some(parse_kinds(list, &[]).unwrap()), ..Faults::default() };
+        let faults = Faults {
+            kinds: Some(parse_kinds(list, &[]).unwrap()),
+            machine: capable_machine(),
+            ..Faults::default()
+        };
         Plan::assemble(flags, None, None, faults, 1).map_err(|error| error.to_string())
     };
     assert!(!plan("", 3, "all").unwrap().kinds().contains(&FaultKind::Wipe));
@@ -498,4 +502,69 @@ fn every_mix_of_transactions_has_some_with_several_steps() {
     let mixes = (0..100).map(|_| plan.random_mix(&mut rng).to_string());
     let short: Vec<String> = mixes.filter(|mix| mix.contains("transaction-length=1")).collect();
     assert!(!short.is_empty() && short.iter().all(|mix| mix.contains("read-only=")), "{short:?}");
+}
+
+/// A machine on which every check passes.
+fn capable_machine() -> Machine {
+    Machine {
+        read_program: |argument, settings| Ok(system_files::read_alone(argument, settings)?),
+        check_tun: |_| Ok(()),
+        best_disk: DiskKind::default,
+        check_disk: |_| Ok(()),
+        check_slow_disks: || Ok(()),
+        check_threads: || Ok(()),
+        check_clocks: || Ok(()),
+        holdable_calls: Vec::new,
+    }
+}
+
+/// The plan of a program with three nodes, as processes on this machine.
+fn program_on(machine: Machine, kinds: Option<&str>) -> Result<Plan, PlanError> {
+    let file = tempfile::Builder::new().suffix(".toml").tempfile().unwrap();
+    let text = r#"name = "store"
+        workloads = ["read-write"]
+        node = { command = "sh", ready = "tcp://{ip}:1" }
+        client.command.command = "sh""#;
+    std::fs::write(&file, text).unwrap();
+    let system = Some(file.path().display().to_string());
+    let kinds = kinds.map(|list| parse_kinds(list, &[]).unwrap());
+    let faults = Faults { kinds, interval: None, environment: Environment::Processes, machine };
+    Plan::assemble(PlanFile { system, nodes: Some(3), ..PlanFile::default() }, None, None, faults, 1)
+}
+
+#[test]
+fn without_tun_a_program_runs_on_loopback_and_its_plan_says_why_it_has_no_partition() {
+    let plan = program_on(capable_machine(), None).unwrap();
+    assert_eq!(plan.fabric, FabricKind::Tun);
+    assert!(plan.kinds().contains(&FaultKind::Partition) && plan.impossible_faults.is_empty());
+
+    let machine = Machine { check_tun: |_| Err("no device".to_owned()), ..capable_machine() };
+    let plan = program_on(machine, None).unwrap();
+    assert_eq!(plan.fabric, FabricKind::Loopback);
+    assert!(!plan.kinds().contains(&FaultKind::Partition));
+    let partition = plan.impossible_faults.iter().find(|fault| fault.kind == FaultKind::Partition).unwrap();
+    assert_eq!(partition.reason, "the tun network does not work here: no device");
+}
+
+#[test]
+fn without_fuse_a_power_failure_is_left_out_by_default_and_refused_by_name() {
+    assert!(program_on(capable_machine(), Some("power-off")).is_ok());
+
+    let machine = Machine { check_disk: |_| Err("no FUSE".to_owned()), ..capable_machine() };
+    assert!(!program_on(machine, None).unwrap().kinds().contains(&FaultKind::PowerOff));
+    let error = program_on(machine, Some("power-off")).unwrap_err();
+    assert!(error.reason.contains("no FUSE"), "{error}");
+}
+
+#[test]
+fn the_plan_of_a_reference_system_checks_nothing_on_the_machine() {
+    let machine = Machine {
+        check_tun: |_| panic!("tun was checked"),
+        best_disk: || panic!("a disk was chosen"),
+        check_disk: |_| panic!("the disk was checked"),
+        ..Machine::default()
+    };
+    let flags = PlanFile { system: Some("raft".into()), ..PlanFile::default() };
+    let faults = Faults { environment: Environment::Processes, machine, ..Faults::default() };
+    Plan::assemble(flags, None, None, faults, 1).unwrap();
 }

@@ -26,17 +26,15 @@ mod trace;
 mod cases;
 
 pub use budget::TimeBudget;
+#[cfg(feature = "live")]
+pub use execute::processes::{LOCAL_MACHINE, MaelstromTest, live, maelstrom, read_program, shell};
 pub use execute::{
     Finished, FinishedRun, RunError, RunWorld, ScriptedRun, Settings, SimulatedRun, Source, Transcript,
     in_memory, in_world, in_wrapped_simulation, info, not_run, scheduled, scheduled_in, seeded, simulate,
     simulate_script, simulated, start_simulation,
 };
-#[cfg(feature = "live")]
-pub use execute::{MaelstromTest, live, maelstrom, shell};
 pub use experience::{Experience, SearchRun};
 pub use host::{Host, VirtualHost};
-#[cfg(feature = "live")]
-pub use rashomon_live::{Access, acquire_tun, check_tun, try_tun};
 
 /// Makes the reference systems available to a unit test.
 #[cfg(test)]

@@ -4,12 +4,13 @@
 //! to the file, so that no client and no message waits for the disk.
 
 use std::collections::{BTreeMap, VecDeque};
+use std::io;
+use std::path::{Path, PathBuf};
 use std::sync::mpsc::{Receiver, Sender, channel};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
+use std::time::Duration;
 
 use rashomon_core::{History, Map, NodeId, Op, Time, TraceEvent, Value};
-#[cfg(feature = "live")]
-use rashomon_live::{Tracer, logging::OrLog};
 use rashomon_results::store::TraceWriter;
 use rashomon_results::{Blame, RunFolder, RunVerdict, StoreError};
 use rashomon_verdict::InjectedFault;
@@ -21,15 +22,25 @@ const MAX_UNSEEN: usize = 50_000;
 /// The trace keeps the surroundings of this many violations first.
 const MAX_VIOLATIONS: usize = 3;
 
+/// Collects the events of a live world from its threads, and puts them in order.
+pub(crate) trait EventQueue: Send + Sync {
+    fn record(&self, event: TraceEvent);
+
+    /// Removes the events whose order is settled, or `all`.
+    fn take(&self, all: bool) -> Vec<TraceEvent>;
+
+    /// Removes from the finished file the tokens that became known after their events were written.
+    fn redact(&self, file: &Path);
+}
+
 /// A handle to the trace of a run.
 #[derive(Clone)]
 pub(crate) struct RunTrace(Arc<Shared>);
 
 struct Shared {
-    #[cfg(feature = "live")]
-    tracer: std::sync::OnceLock<Tracer>,
-    #[cfg(feature = "live")]
-    file: std::path::PathBuf,
+    /// Only a live world has one.
+    queue: OnceLock<Box<dyn EventQueue>>,
+    file: PathBuf,
     violations: Sender<Time>,
     output: Mutex<Output>,
 }
@@ -64,36 +75,34 @@ impl RunTrace {
         let writer = is_wanted.then(|| folder.trace_writer()).transpose()?;
         let (sender, violations) = channel();
         Ok(TraceGuard(RunTrace(Arc::new(Shared {
-            #[cfg(feature = "live")]
-            tracer: std::sync::OnceLock::new(),
-            #[cfg(feature = "live")]
+            queue: OnceLock::new(),
             file: folder.trace_file(),
             violations: sender,
             output: Mutex::new(Output { writer, violations, unseen: has_shell.then(Unseen::default) }),
         }))))
     }
 
-    /// The tracer for a live world that starts now. `system` is `None` for an external program.
-    #[cfg(feature = "live")]
-    pub(crate) fn tracer(&self, system: Option<&rashomon_core::AnySystem>) -> Tracer {
-        const INTERVAL: std::time::Duration = std::time::Duration::from_millis(50);
-        if self.output(false).writer.is_none() {
-            return Tracer::off();
-        }
+    /// Whether events are still written.
+    pub(crate) fn is_open(&self) -> bool {
+        self.lock().writer.is_some()
+    }
+
+    /// Passes all further events through `queue`, and starts the thread that writes them.
+    pub(crate) fn follow(&self, queue: Box<dyn EventQueue>) -> io::Result<()> {
+        const INTERVAL: Duration = Duration::from_millis(50);
+        assert!(self.0.queue.set(queue).is_ok(), "a run has one world");
         let trace = self.clone();
         let write = move || {
             while trace.output(false).writer.as_mut().map(TraceWriter::flush).is_some() {
                 std::thread::sleep(INTERVAL);
             }
         };
-        std::thread::Builder::new().name("trace".to_owned()).spawn(write).or_log("starting the trace");
-        self.0.tracer.get_or_init(|| Tracer::new(system.copied())).clone()
+        std::thread::Builder::new().name("trace".to_owned()).spawn(write).map(drop)
     }
 
     pub(crate) fn record(&self, event: TraceEvent) {
-        #[cfg(feature = "live")]
-        if let Some(tracer) = self.0.tracer.get() {
-            return tracer.record(event);
+        if let Some(queue) = self.0.queue.get() {
+            return queue.record(event);
         }
         self.lock().write(event);
     }
@@ -103,11 +112,9 @@ impl RunTrace {
     }
 
     /// The output, after the events of a live world were added: those whose order is settled, or `all`.
-    #[cfg_attr(not(feature = "live"), expect(unused, reason = "a simulation has no waiting events"))]
     fn output(&self, all: bool) -> MutexGuard<'_, Output> {
         let mut output = self.lock();
-        #[cfg(feature = "live")]
-        for event in self.0.tracer.get().map(|tracer| tracer.take(all)).unwrap_or_default() {
+        for event in self.0.queue.get().map(|queue| queue.take(all)).unwrap_or_default() {
             output.write(event);
         }
         output
@@ -174,8 +181,9 @@ impl Drop for TraceGuard {
         if let Err(error) = writer.finish() {
             tracing::warn!("the trace is incomplete: {error}");
         }
-        #[cfg(feature = "live")]
-        Tracer::redact_file(&self.0.0.file).or_log("removing tokens from the trace");
+        if let Some(queue) = self.0.0.queue.get() {
+            queue.redact(&self.0.0.file);
+        }
     }
 }
 

@@ -86,7 +86,7 @@ pub struct Program {
     /// The workloads that the file defines.
     pub custom_workloads: Vec<CustomWorkload>,
     /// The accepted findings.
-    pub known: Vec<super::KnownEntry>,
+    pub known: Vec<super::KnownTable>,
     /// Notes for the user about ignored parts of the Compose project and of the images.
     pub notes: Vec<String>,
     /// Default values for plan fields.

@@ -31,7 +31,7 @@ pub use context::{NodeAddresses, NodeContext};
 pub use definition::{Durable, PlanDefault, Program, WorkloadRequests};
 pub use exit::{describe, fatal_signal};
 pub use file::commands::{CommandTemplate, CustomFault, NodeCondition, Pattern};
-pub use file::known::{KnownEntry, stored_pattern};
+pub use file::known::KnownTable;
 pub use file::launch::{BackendCapabilities, Launch, LogPatterns, MAX_NODES, ProcessSpec, Restart};
 pub use file::remote::{HostControl, PodPermissions, Pods};
 pub use file::roles::Role;

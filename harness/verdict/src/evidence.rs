@@ -121,7 +121,7 @@ impl Evidence for RunEvidence<'_> {
         let mut lines = Vec::new();
         let logs = &self.run.facts.record.fatal_logs;
         for (node, (pattern, _)) in logs {
-            let pattern = rashomon_system_file::stored_pattern(pattern).ok()?;
+            let pattern = rashomon_plan::stored_pattern(pattern).ok()?;
             let matching = self.matching_lines(*node, &pattern).take(MAX_MATCHED - lines.len());
             lines.extend(matching.map(|(time, line)| (*node, time, line)));
         }

@@ -34,10 +34,7 @@ pub fn judge(run: &CheckedRun, control_run: Option<&RunVerdict>) -> RunVerdict {
     let Some(folder) = &run.folder else { return with_figures(verdict, run) };
 
     if let Some(roles) = rules.program_roles() {
-        #[cfg(feature = "live")]
-        {
-            verdict = crate::evidence::with_findings(verdict, run, folder, &roles, control_run);
-        }
+        verdict = crate::evidence::with_findings(verdict, run, folder, &roles, control_run);
         verdict.services = services::table(record, rules, &roles, &verdict.findings);
         verdict.trials = trials::conclude(&run.facts, &verdict.findings);
     }

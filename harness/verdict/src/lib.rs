@@ -7,8 +7,6 @@
 //! Worlds and the interpreter only record [`Facts`]. A [`CheckedRun`] adds the results of the checkers, and
 //! [`judge()`] decides. A run calls it when it ends, and [`stored`] calls it on a folder at any later time.
 
-#![cfg_attr(not(feature = "live"), expect(dead_code, reason = "only external programs have findings"))]
-
 mod rules;
 mod record;
 mod failure;
@@ -27,16 +25,12 @@ mod starvation;
 mod timing;
 mod figures;
 mod gaps;
-#[cfg(feature = "live")]
 mod known;
-#[cfg(feature = "live")]
 mod evidence;
 pub mod services;
 pub mod trials;
 
-#[cfg(feature = "live")]
 pub mod clusters;
-#[cfg(feature = "live")]
 pub mod stored;
 
 #[cfg(test)]

@@ -91,9 +91,8 @@ impl Facts {
             .iter_mut()
             .chain(record.faults.iter_mut().map(|fault| &mut fault.kind))
             .chain(record.untested.iter_mut().map(|fault| &mut fault.kind))
-            .chain(record.coverage.values_mut().map(|fault| &mut fault.kind));
-        #[cfg(feature = "live")]
-        let kinds = kinds.chain(rules.known.iter_mut().filter_map(|entry| entry.fault.as_mut()));
+            .chain(record.coverage.values_mut().map(|fault| &mut fault.kind))
+            .chain(rules.known.iter_mut().filter_map(|entry| entry.fault.as_mut()));
         for kind in kinds {
             if let Some(name) = rules.custom_faults.iter().find(|name| name.as_str() == kind.name()) {
                 *kind = FaultKind::Custom(*name);

@@ -10,9 +10,7 @@ use rashomon_core::recovery::Limits;
 use rashomon_core::{
     AnyProbe, FaultKind, FaultName, Invariant, NodeId, NodeNames, Role, RoleInfo, Roles, Serves,
 };
-use rashomon_plan::Plan;
-#[cfg(feature = "live")]
-use rashomon_system_file::KnownEntry;
+use rashomon_plan::{KnownEntry, Plan};
 use serde::{Deserialize, Serialize};
 
 use crate::Record;
@@ -29,7 +27,6 @@ pub struct Rules {
     /// The isolation level to check. `None` means the strongest.
     pub isolation: Option<Level>,
     /// The findings that the user has accepted.
-    #[cfg(feature = "live")]
     pub known: Vec<KnownEntry>,
     /// The invariants that were checked.
     pub(crate) invariants: Vec<InvariantInfo>,
@@ -82,7 +79,6 @@ impl Rules {
             guarantees: Guarantees::of(plan),
             checkers: checkers.iter().copied().map(str::to_owned).collect(),
             isolation: plan.isolation,
-            #[cfg(feature = "live")]
             known: Vec::new(),
             invariants: invariants
                 .iter()
@@ -144,17 +140,10 @@ impl Rules {
     ///
     /// A run goes on after such an anomaly. Only the finished run shows whether the entry's other conditions
     /// hold.
-    #[cfg(feature = "live")]
     pub fn may_be_known(&self, anomaly: Option<&str>, has_fault: impl Fn(FaultKind) -> bool) -> bool {
         self.known
             .iter()
             .any(|entry| anomaly.is_none_or(|name| entry.names(name)) && entry.fault.is_none_or(&has_fault))
-    }
-
-    /// Only system files have `[[known]]` entries, so this build has none.
-    #[cfg(not(feature = "live"))]
-    pub fn may_be_known(&self, _anomaly: Option<&str>, _has_fault: impl Fn(FaultKind) -> bool) -> bool {
-        false
     }
 
     pub(crate) fn nodes(&self) -> u16 {

@@ -5,9 +5,9 @@ use std::path::Path;
 
 use rashomon_checkers::isolation::Level;
 use rashomon_core::{Cause, History, Problem};
+use rashomon_plan::KnownEntry;
 use rashomon_results::trials::TrialStatus;
 use rashomon_results::{RunFolder, RunInfo, RunVerdict, Status, StoreError};
-use rashomon_system_file::KnownEntry;
 
 use crate::check::Limits;
 use crate::{CONTROL_RUN, CheckedRun, Commands, Facts, MAX_CONTROL_RUNS, clusters, judge, without_facts};

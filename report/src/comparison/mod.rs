@@ -12,11 +12,11 @@ use std::path::{Path, PathBuf};
 use maud::{DOCTYPE, Markup, PreEscaped, html};
 use rashomon_core::Validity;
 use rashomon_results::comparison::rows::{PLOTS, Row};
-use rashomon_results::store::{StoreError, document};
 use rashomon_results::comparison::summary::{Cell, Summary, verdict};
 use rashomon_results::comparison::{CHANGE_COLUMNS, Comparison, MeasuredRun, change_cells, grouped};
-use rashomon_results::measurement::Metric;
 use rashomon_results::describe;
+use rashomon_results::measurement::Metric;
+use rashomon_results::store::{StoreError, document};
 
 use crate::run::{POLICY, STYLE};
 use distribution::standalone;

@@ -1,10 +1,9 @@
 //! The section of the index page that lists each distinct failure once, with links to its runs.
 
 use maud::{Markup, html};
-use rashomon_results::systems::by_system;
 use rashomon_results::describe::clean;
+use rashomon_results::systems::by_system;
 use rashomon_results::{Baseline, Case, FindingGroup, Suite};
-
 
 /// Maximum number of findings, and of links to the runs of each.
 const MAX_FINDINGS: usize = 100;

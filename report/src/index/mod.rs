@@ -14,13 +14,12 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use maud::{DOCTYPE, Markup, PreEscaped, html};
-use serde::Deserialize;
-use rashomon_results::plan::PlanView;
-use rashomon_results::{assertions, untested};
-use rashomon_results::store::document;
 use rashomon_results::describe;
+use rashomon_results::plan::PlanView;
+use rashomon_results::store::document;
 use rashomon_results::{Case, RunFolder, RunInfo, Status, StoreError, Suite, SuiteSystem, UntestedFault};
-
+use rashomon_results::{assertions, untested};
+use serde::Deserialize;
 
 pub(crate) const STYLE: &str = include_str!("index.css");
 const SCRIPT: &str = include_str!("index.js");

@@ -1,10 +1,9 @@
 //! The top of the index page: the verdict on the folder, and the grid of systems and faults.
 
 use maud::{Markup, html};
-use rashomon_results::systems::{Cell, Grid, Row};
 use rashomon_results::describe::{clean, counted, shortened};
+use rashomon_results::systems::{Cell, Grid, Row};
 use rashomon_results::{Case, Status, Suite};
-
 
 /// With more kinds of fault than this, their names are vertical.
 const MAX_HORIZONTAL: usize = 10;

@@ -4,10 +4,10 @@ use std::collections::BTreeSet;
 
 use maud::{Markup, html};
 use rashomon_core::FaultKind;
+use rashomon_results::describe::{clean, counted};
 use rashomon_results::services::ServiceTable;
 use rashomon_results::systems::by_system;
 use rashomon_results::untested;
-use rashomon_results::describe::{clean, counted};
 use rashomon_results::{Case, PointCoverage, Status, Suite, SuiteSystem};
 
 use crate::run::service_table;

@@ -7,9 +7,9 @@ use maud::{Markup, html};
 use rashomon_core::{Anomaly, Op, Time, Value};
 use rashomon_results::Blame;
 use rashomon_results::anomalies::{Group, moment};
+use rashomon_results::describe::{self, Pair};
 use rashomon_results::faults::FaultSpan;
 use rashomon_results::trails::{Subject, Trails};
-use rashomon_results::describe::{self, Pair};
 
 use super::data::ANOMALIES;
 use super::order::LongestOrder;

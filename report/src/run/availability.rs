@@ -5,11 +5,11 @@ use std::time::Duration;
 use maud::{Markup, html};
 use rashomon_core::rpc::ErrorCode;
 use rashomon_core::{Kind, Op, Time};
+use rashomon_results::describe;
 use rashomon_results::faults::FaultSpan;
 use rashomon_results::measurement::{Measured, Metric, Observations, Reading, Recovery, Request, Uptime};
 use rashomon_results::plan::PlanView;
 use rashomon_results::store::ScheduleEvent;
-use rashomon_results::describe;
 
 use super::Parts;
 use super::data::{Operations, Outcome};

@@ -4,12 +4,12 @@ use std::collections::BTreeSet;
 
 use rashomon_core::{Anomaly, History};
 use rashomon_results::faults::FaultSpan;
-use rashomon_results::logs::Source;
-use rashomon_results::plan::PlanView;
 use rashomon_results::headline;
+use rashomon_results::logs::Source;
 use rashomon_results::markdown::text;
-use rashomon_results::{describe, terminal};
+use rashomon_results::plan::PlanView;
 use rashomon_results::{Finding, RunFolder, RunVerdict};
+use rashomon_results::{describe, terminal};
 
 use super::parts::Loaded;
 use super::{Parts, crashes, logs};

@@ -2,9 +2,9 @@
 
 use maud::{Markup, html};
 use rashomon_core::{Anomaly, Validity};
+use rashomon_results::describe;
 use rashomon_results::losses;
 use rashomon_results::store::Crash;
-use rashomon_results::describe;
 
 use super::{Parts, logs};
 

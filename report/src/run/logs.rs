@@ -6,10 +6,10 @@ use maud::{Markup, html};
 use rashomon_core::{Anomaly, History, LaneState, ProbeKind, Time};
 use rashomon_results::ScheduleEvent;
 use rashomon_results::anomalies::moment;
-use rashomon_results::faults::FaultSpan;
-use rashomon_results::logs::{Focus, LogLine, Source};
 use rashomon_results::describe;
+use rashomon_results::faults::FaultSpan;
 use rashomon_results::headline;
+use rashomon_results::logs::{Focus, LogLine, Source};
 
 use super::Parts;
 use super::data::{ANOMALIES, micros};

@@ -5,9 +5,9 @@ use std::collections::BTreeSet;
 use maud::{Markup, html};
 use rashomon_core::switch::LinkCounts;
 use rashomon_core::{Link, NodeId, NodeNames};
+use rashomon_results::describe;
 use rashomon_results::logs::NodeLog;
 use rashomon_results::store::{Network, NodeReport};
-use rashomon_results::describe;
 
 use super::Parts;
 

@@ -2,9 +2,8 @@
 
 use maud::{Markup, html};
 use rashomon_core::{Anomaly, History};
-use serde_json::Value;
 use rashomon_results::describe;
-
+use serde_json::Value;
 
 /// Maximum number of steps listed. Earlier steps are omitted.
 const LISTED: usize = 30;

@@ -6,14 +6,14 @@ use std::time::Duration;
 use maud::{DOCTYPE, Markup, PreEscaped, html};
 use rashomon_core::{History, Op, Time, Verdict};
 use rashomon_results::anomalies::moment;
+use rashomon_results::describe;
 use rashomon_results::faults;
 use rashomon_results::measurement::Metric;
 use rashomon_results::plan::PlanView;
+use rashomon_results::store::{RunFolder, StoreError, document};
 use rashomon_results::trails::Trails;
 use rashomon_results::trials::{self, TrialResult};
 use rashomon_results::verdict::{checks, is_statistic};
-use rashomon_results::store::{RunFolder, StoreError, document};
-use rashomon_results::describe;
 use rashomon_results::{Note, RunInfo, RunVerdict, SeededBug, SeenBehaviour, Status, Totals};
 
 use super::data::{self, Data, Operations};

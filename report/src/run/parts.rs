@@ -4,14 +4,13 @@ use std::fs;
 use std::path::Path;
 
 use rashomon_core::{History, NodeId, NodeNames, RecordedView, Trace};
-use serde_json::Value;
 use rashomon_results::RunVerdict;
 use rashomon_results::anomalies::{Group, groups};
+use rashomon_results::describe;
 use rashomon_results::faults::{self, FaultSpan};
 use rashomon_results::logs::NodeLog;
 use rashomon_results::store::{Crash, JudgedTimeline, Network, RunFolder, Schedule, Shrunk, StoreError};
-use rashomon_results::describe;
-
+use serde_json::Value;
 
 /// The input of a page. Only the history is required, and it may be empty.
 #[derive(Clone, Copy, Debug)]

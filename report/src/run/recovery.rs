@@ -7,8 +7,8 @@ use maud::{Markup, html};
 use rashomon_core::Time;
 use rashomon_core::recovery::{Judgement, SampleResult, Series, Signal, Tally, Timeline};
 use rashomon_results::JudgedTimeline;
-use rashomon_results::faults::FaultSpan;
 use rashomon_results::describe;
+use rashomon_results::faults::FaultSpan;
 
 use super::Parts;
 

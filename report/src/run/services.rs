@@ -5,8 +5,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use maud::{Markup, html};
 use rashomon_core::NodeId;
 use rashomon_results::Status;
-use rashomon_results::services::{ALL, LEGEND, ServiceTable};
 use rashomon_results::describe;
+use rashomon_results::services::{ALL, LEGEND, ServiceTable};
 
 use super::Parts;
 

@@ -5,9 +5,9 @@ use std::time::Duration;
 use maud::{Markup, html};
 use rashomon_core::{Time, TraceEvent};
 use rashomon_results::anomalies::moment;
+use rashomon_results::describe;
 use rashomon_results::faults::FaultSpan;
 use rashomon_results::store::Shrunk;
-use rashomon_results::describe;
 
 use super::{Parts, stepper};
 

@@ -10,8 +10,8 @@ use std::time::Duration;
 use maud::{Markup, html};
 use rashomon_core::{Anomaly, Kind, NodeId, Op, Process, Time};
 use rashomon_results::Blame;
-use rashomon_results::faults::FaultSpan;
 use rashomon_results::describe::{self, Pair};
+use rashomon_results::faults::FaultSpan;
 
 use super::Parts;
 use super::order::LongestOrder;

@@ -7,8 +7,8 @@ use rashomon_core::{
     Anomaly, Cause, FaultId, History, Kind, Map, NodeId, Op, Problem, Process, RecordedView, Time, Value,
     Verdict,
 };
-use rashomon_results::logs::{LogLine, NodeLog};
 use rashomon_report::{Parts, render, render_parts};
+use rashomon_results::logs::{LogLine, NodeLog};
 use rashomon_results::{
     Blame, Ended, Network, NodeReport, RunVerdict, Schedule, ScheduleEntry, ScheduleEvent, Totals,
 };

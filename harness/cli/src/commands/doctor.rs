@@ -9,8 +9,8 @@ use std::time::Instant;
 use clap::Args;
 use rashomon_linux::Ids;
 use rashomon_live::container::cache;
+use rashomon_live::{Access, try_tun};
 use rashomon_results::terminal::{Align, Table};
-use rashomon_run::{Access, try_tun};
 use serde_json::json;
 
 use crate::exit::{Exit, fail};

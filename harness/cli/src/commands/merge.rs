@@ -5,8 +5,8 @@ use std::fs;
 use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
 
-use rashomon_report::index;
 use clap::Args;
+use rashomon_report::index;
 use rashomon_results::{Case, RunFolder, RunInfo, StoreError, Suite, junit, markdown};
 use rashomon_verdict::Facts;
 use rashomon_verdict::stored::{Options, judge_folder, main_runs, other_clusters};

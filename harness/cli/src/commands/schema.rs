@@ -1,6 +1,6 @@
 //! `rashomon schema`: prints the JSON Schema of system files or of plans.
 
-use rashomon_plan::{plan_schema, system_file_schema};
+use rashomon_plan::system_files::{plan_schema, system_file_schema};
 
 use crate::exit::Exit;
 

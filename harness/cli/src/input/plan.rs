@@ -4,7 +4,10 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
+use rashomon_plan::system_files::portable;
 use rashomon_plan::{Demands, Environment, Plan, PlanError, PlanFile, Schedule, System, registry, schedule};
+use rashomon_run::{LOCAL_MACHINE, read_program};
+use rashomon_system_file::Program;
 pub(crate) use rashomon_system_file::quoted;
 
 use super::flags::PlanArguments;
@@ -44,7 +47,7 @@ impl PlanRequest {
             && let Some(path) = path.map(Path::to_owned).or(replay.map(|run| run.join("plan.json")))
             && arguments.fields.system.as_deref().is_none_or(|system| !registry::is_program(system))
         {
-            for note in rashomon_plan::portable::locate(file, &resolved(&path))? {
+            for note in portable::locate(file, &resolved(&path), LOCAL_MACHINE)? {
                 errln!("note: {note}");
             }
         }
@@ -74,12 +77,17 @@ impl PlanRequest {
             rashomon_plan::resolve_names(file, origin, text, names)?;
         }
         let program = system.as_ref().and_then(|system| system.kind.program());
-        let custom = program.map(registry::Program::custom_faults).unwrap_or_default();
+        let custom = program.map(Program::custom_faults).unwrap_or_default();
         let kinds = arguments.nemesis.as_ref().map(|text| rashomon_plan::parse_kinds(text, &custom));
         let kinds = kinds.transpose().map_err(|error| wrong("--nemesis", error.to_string()))?;
         let default_seed = program
             .and_then(|program| program.defaults.iter().find(|field| field.name == "seed")?.value.as_u64());
-        let faults = rashomon_plan::Faults { kinds, interval: arguments.nemesis_interval, environment };
+        let faults = rashomon_plan::Faults {
+            kinds,
+            interval: arguments.nemesis_interval,
+            environment,
+            machine: LOCAL_MACHINE,
+        };
         Ok(PlanRequest { flags, file, faults, program: system, default_seed, preferred_workload: None })
     }
 
@@ -148,7 +156,7 @@ impl PlanRequest {
     }
 
     /// The system, if it is a program.
-    pub(crate) fn program(&self) -> Option<&registry::Program> {
+    pub(crate) fn program(&self) -> Option<&Program> {
         self.program.as_ref()?.kind.program()
     }
 
@@ -193,7 +201,7 @@ fn named_program(flags: &PlanFile, file: Option<&PlanFile>) -> Result<Option<Arc
     let name = flags.system.as_ref().or_else(|| file?.system.as_ref());
     let Some(name) = name.filter(|name| registry::is_program(name)) else { return Ok(None) };
     let settings = file.into_iter().chain([flags]).flat_map(|plan| plan.settings.clone()).collect();
-    Ok(Some(Arc::new(registry::read_program(name, &settings)?)))
+    Ok(Some(Arc::new(read_program(name, &settings)?)))
 }
 
 /// Reads the file of `--plan` if it is the schedule of a shrunk simulation.
@@ -207,7 +215,7 @@ pub(crate) fn read_schedule(
     let Some(file) = arguments.plan.as_deref().filter(|file| schedule::is_schedule(file.as_ref())) else {
         return Ok(None);
     };
-    let schedule = schedule::read(file.as_ref())?;
+    let schedule = schedule::read(file.as_ref(), LOCAL_MACHINE)?;
     let system = schedule.plan.system.argument();
     if arguments.fields.system.as_ref().is_some_and(|named| named != system) {
         return Err(PlanError::of_flags(format!("{file} is a schedule for {system}")));

@@ -2,8 +2,8 @@
 
 use std::path::Path;
 
-use rashomon_report::index;
 use anyhow::{Error, Result};
+use rashomon_report::index;
 use rashomon_results::terminal::{Shown, render, render_suite};
 use rashomon_results::{Case, Note, NoteKind, RunFolder, Status, Suite};
 use rashomon_verdict::stored::{JudgedRun, Options, judge_folder, main_runs};

@@ -6,8 +6,8 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-use rashomon_plan::registry::read_program;
-use rashomon_plan::{plan_schema, system_file_schema};
+use rashomon_plan::system_files::{plan_schema, system_file_schema};
+use rashomon_run::read_program;
 use serde_json::{Value, json};
 
 use crate::book::root;

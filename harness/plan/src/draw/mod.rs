@@ -14,8 +14,8 @@ use rashomon_core::{DurationRange, FaultKind, Map, NodeId, OptionInfo, Rng, Role
 use rashomon_sim::Timing;
 
 use crate::{
-    Environment, ExternalProgram, Faults, Nemesis, Pacing, Plan, PlanError, PlanFile, Random, Simulation,
-    System, Timed, Timetable, is_applicable,
+    Environment, ExternalProgram, Faults, Machine, Nemesis, Pacing, Plan, PlanError, PlanFile, Random,
+    Simulation, System, Timed, Timetable, is_applicable,
 };
 pub(crate) use extremes::with_extremes;
 pub(crate) use observed::draw_kinds;
@@ -242,14 +242,19 @@ pub fn describe_fields(plan: &Plan) -> String {
 
 /// The plan of a seed. Fields that the flags leave unset are chosen randomly.
 pub fn plan_of(seed: u64, flags: &PlanFile) -> Result<Plan, PlanError> {
-    plan_in(Environment::Simulation, seed, flags)
+    plan_in(Environment::Simulation, Machine::default(), seed, flags)
 }
 
 /// Like [`plan_of`], in any environment.
-pub fn plan_in(environment: Environment, seed: u64, flags: &PlanFile) -> Result<Plan, PlanError> {
+pub fn plan_in(
+    environment: Environment,
+    machine: Machine,
+    seed: u64,
+    flags: &PlanFile,
+) -> Result<Plan, PlanError> {
     let flags = PlanFile { seed: Some(seed), ..flags.clone() };
-    let plan =
-        |drawn| Plan::assemble(flags.clone(), None, drawn, Faults { environment, ..Faults::default() }, seed);
+    let faults = Faults { environment, machine, ..Faults::default() };
+    let plan = |drawn| Plan::assemble(flags.clone(), None, drawn, faults.clone(), seed);
     plan(Some(draw_for(&plan(None)?, environment, flags.time_limit)))
 }
 

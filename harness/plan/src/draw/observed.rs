@@ -25,8 +25,13 @@ pub(super) fn draw_observed(asked: &Plan, environment: Environment) -> PlanFile 
     let profile = Profile::of(asked.seed.0);
     let drawn = draw(asked.seed.0, system, None);
     let rng = &mut asked.seed.split("observed").rng();
-    let world =
-        Capabilities::of(system, environment, asked.fabric, system.kind.is_program().then_some(asked.disk));
+    let world = Capabilities::of(
+        system,
+        environment,
+        asked.machine,
+        asked.fabric,
+        system.kind.is_program().then_some(asked.disk),
+    );
     let own =
         system.kind.external().map_or_else(|| system.extra_faults.clone(), ExternalProgram::custom_faults);
     let is_late = profile.has(Feature::DelayedMessages);

@@ -3,8 +3,7 @@
 //! This crate contains no system. A program adds its systems with [`extend`]; the unit tests get the built-in
 //! ones.
 
-#[cfg(feature = "live")]
-mod programs;
+pub(crate) mod programs;
 
 use std::sync::OnceLock;
 
@@ -14,11 +13,8 @@ use rashomon_workloads::{NoClients, WorkloadInfo};
 
 pub use rashomon_checkers::registry::ExternalChecker;
 pub use rashomon_core::unknown;
-#[cfg(feature = "live")]
-pub use rashomon_system_file::{Folder, Program, Selection};
 
-#[cfg(feature = "live")]
-pub use programs::{is_program, programs, read as read_program, split_files, split_variant, variants};
+pub use programs::{is_program, programs, split_files, split_variant};
 
 /// The systems of a program, and the workloads and checkers that it has besides the built-in ones.
 #[derive(Default)]
@@ -137,9 +133,7 @@ pub fn system(name: &str) -> Result<AnySystem, UnknownSystem> {
 /// The names of all systems: external programs that Rashomon knows come last.
 pub fn names() -> Vec<&'static str> {
     let names = systems().into_iter().map(|entry| entry.info.name);
-    #[cfg(feature = "live")]
-    let names = names.chain(programs::names());
-    names.collect()
+    names.chain(programs::names()).collect()
 }
 
 /// The checkers that replace `names` if a power failure may lose recent writes (`durable = "process-crash"`).

@@ -1,46 +1,21 @@
-//! External programs, described by system files. Some of these files are bundled with Rashomon.
+//! The names of external programs: paths of system files and Compose files, and the bundled files.
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
-use std::sync::Arc;
-use std::time::Duration;
 
-use rashomon_core::{AnyProbe, FaultKind, Recovery, SystemInfo, Tolerance};
-use rashomon_live::container::cache;
-use rashomon_system_file::{Durable, Folder, Program, ProgramError, Selection, WorkloadRequests};
-
-use super::{files, workloads};
-use crate::{System, SystemKind};
-
-/// The default `recovery-timeout`. It must be well above 60 s, a common period of circuit breakers and
-/// heartbeats.
-const MIN_RECOVERY_TIMEOUT: Duration = Duration::from_secs(90);
+use super::files;
+use crate::{Machine, System};
 
 /// The names of the programs with bundled system files.
-pub(super) fn names() -> impl Iterator<Item = &'static str> {
+pub(crate) fn names() -> impl Iterator<Item = &'static str> {
     files().filter_map(|(path, _)| path.rsplit('/').next()?.strip_suffix(".toml"))
-}
-
-/// The files in the folder of a bundled system file.
-fn folder_of(name: &str) -> Folder {
-    let split = || files().map(|(path, text)| (path.rsplit_once('/').unwrap_or(("", path)), text));
-    let own = split()
-        .find(|((_, file), _)| file.strip_suffix(".toml") == Some(name))
-        .map(|((folder, _), _)| folder);
-    let beside = split().filter(|((folder, _), _)| Some(*folder) == own);
-    Folder::Embedded(beside.map(|((_, file), text)| (file.to_owned(), text.to_owned())).collect())
-}
-
-/// The variant names of a bundled system file.
-pub fn variants(name: &str) -> Vec<String> {
-    folder_of(name).variants(&format!("{name}.toml")).unwrap_or_default()
 }
 
 fn has_extension(name: &str, wanted: &str) -> bool {
     Path::new(name).extension().is_some_and(|extension| extension.eq_ignore_ascii_case(wanted))
 }
 
-fn is_compose(name: &str) -> bool {
+pub(crate) fn is_compose(name: &str) -> bool {
     has_extension(name, "yaml") || has_extension(name, "yml")
 }
 
@@ -53,16 +28,8 @@ pub fn split_files(argument: &str) -> Vec<PathBuf> {
     }
 }
 
-fn is_path(name: &str) -> bool {
+pub(crate) fn is_path(name: &str) -> bool {
     has_extension(name, "toml") || is_compose(name)
-}
-
-/// The name of the system in a Compose file: that of its folder, if possible.
-fn name_of_project(file: &Path) -> String {
-    let folder = file.canonicalize().unwrap_or_default().with_file_name("");
-    let name = folder.file_name().unwrap_or_default().to_string_lossy();
-    let name = name.replace(|c: char| !c.is_ascii_alphanumeric(), "-").trim_matches('-').to_owned();
-    if name.is_empty() { "compose".to_owned() } else { name }
 }
 
 /// Splits an argument such as `shop.toml:racy` or `etcd:lock` into the file or program, and the variant.
@@ -81,186 +48,8 @@ pub fn is_program(name: &str) -> bool {
 }
 
 /// The programs with bundled system files, installed or not.
-pub fn programs() -> Vec<System> {
-    names().map(|name| read(name, &BTreeMap::new()).expect("a test reads all files")).collect()
-}
-
-/// Reads a system file. Each call returns an independent system. The program need not be installed.
-pub fn read(argument: &str, settings: &BTreeMap<String, String>) -> Result<System, ProgramError> {
-    let (path, variant) = split_variant(argument);
-    let file = &*variant.map_or_else(|| path.to_owned(), |variant| format!("{path}:{variant}"));
-    let selection = Selection { variant: variant.map(str::to_owned), settings: settings.clone() };
-    let workloads = workloads();
-    let requests: Vec<_> = workloads
-        .iter()
-        .map(|info| WorkloadRequests {
-            name: info.name,
-            requests: info.requests,
-            needs_settle: info.needs_settle,
-        })
-        .collect();
-    let mut program = if is_compose(path) {
-        let files = split_files(path);
-        Program::of_compose(&files, &name_of_project(&files[0]), &selection, cache::files)
-    } else if is_path(path) {
-        let built_in = |name: &str| names().any(|known| known == name).then(|| folder_of(name));
-        Program::read_selected(Path::new(path), &selection, &requests, built_in, cache::files)
-    } else {
-        Program::parse(&folder_of(path), &format!("{path}.toml"), &selection, &requests, cache::files)
-    }?;
-    check_process_crash(&program)?;
-    crate::check_value_size(&program)?;
-    rashomon_live::survey_pods(&mut program)?;
-    let program = Arc::new(program);
-    let roles = program.role_infos();
-    let leads: fn(&AnyProbe) -> Option<u64> = AnyProbe::leader_term;
-    let kind = SystemKind::Program { file: file.to_owned(), program: Arc::clone(&program) };
-    Ok(System {
-        name: program.name.clone(),
-        family: "programs",
-        summary: program.summary.clone(),
-        nodes: program.nodes,
-        workloads: program.workloads.clone(),
-        leads: program.has_leader().then_some(leads),
-        membership: roles.iter().any(|role| role.operational_faults.contains(&FaultKind::Membership)),
-        roles,
-        extra_faults: if program.capabilities().supervised {
-            crate::PROGRAM_KINDS.to_vec()
-        } else if program.has_pods() {
-            [program.custom_faults(), vec![FaultKind::Stop, FaultKind::RollingRestart]].concat()
-        } else {
-            // `reset` and `stall` are listed only so that the verdict reports them as impossible to inject.
-            [program.custom_faults(), vec![FaultKind::Reset, FaultKind::Stall]].concat()
-        },
-        durable: !matches!(program.durable, Durable::No),
-        isolation: program.isolation.clone(),
-        settle: program.settle,
-        recovery: Recovery {
-            timeout: program.recovery_timeout.unwrap_or(program.start_timeout.max(MIN_RECOVERY_TIMEOUT)),
-            is_adaptive: program.recovery_timeout.is_none(),
-            ..Recovery::PROGRAM
-        },
-        tolerates: Some(|setup| {
-            Ok(setup
-                .roles
-                .iter()
-                .filter(|(role, _)| role.faults)
-                .map(|(_, nodes)| Tolerance::minority(nodes))
-                .collect())
-        }),
-        ..System::new(kind, &SystemInfo::DEFAULT)
-    })
-}
-
-/// Refuses `durable = "process-crash"` with a workload whose checks would report the allowed losses.
-fn check_process_crash(program: &Program) -> Result<(), ProgramError> {
-    let Durable::ProcessCrash(place) = &program.durable else { return Ok(()) };
-    let supported: Vec<&str> = workloads()
-        .iter()
-        .filter(|info| super::allowing_rollbacks(info.checkers, 1).is_some())
-        .map(|info| info.name)
-        .collect();
-    let is_supported = |name: &String| match program.custom_workloads.iter().find(|own| own.name == *name) {
-        Some(own) => own.model.is_none(),
-        None => supported.contains(&name.as_str()),
-    };
-    let Some(name) = program.workloads.iter().find(|name| !is_supported(name)) else { return Ok(()) };
-    let reason = format!(
-        "`durable`: the workload `{name}` cannot be checked if a power failure may lose writes. Use {}, or \
-         your own workload with a `check` and no `model`",
-        supported.join(", ")
-    );
-    Err(ProgramError { reason, ..place.clone() })
-}
-
-#[cfg(test)]
-mod tests {
-    use std::fmt::Write as _;
-
-    use rashomon_core::rpc::Body;
-
-    use super::*;
-
-    #[test]
-    fn the_files_of_known_programs_are_valid_and_named_for_their_systems() {
-        let with_variants = |name: &'static str| {
-            variants(name)
-                .into_iter()
-                .map(move |variant| format!("{name}:{variant}"))
-                .chain([name.to_owned()])
-        };
-        for name in names().flat_map(with_variants) {
-            let entry = read(&name, &BTreeMap::new()).unwrap_or_else(|error| panic!("{error}"));
-            assert_eq!(entry.name, name.replace(':', "-"));
-            let program = entry.kind.program().unwrap();
-            for (setting, values) in &program.explored_settings {
-                for value in values {
-                    let choice = (setting.clone(), value.clone());
-                    let draws =
-                        |seed| program.draw_settings(rashomon_core::Seed(seed)).any(|drawn| drawn == choice);
-                    assert!((0..50).any(draws), "{name} never draws {choice:?}");
-                    read(&name, &[choice].into()).unwrap_or_else(|error| panic!("{name}: {error}"));
-                }
-            }
-        }
-    }
-
-    #[test]
-    fn a_file_that_is_read_twice_gives_independent_systems() {
-        let folder = tempfile::tempdir().unwrap();
-        let path = folder.path().join("mine.toml");
-        let systems = ["old", "new"].map(|summary| {
-            std::fs::write(&path, format!("base = 'etcd'\nname = 'mine'\nsummary = '{summary}'")).unwrap();
-            read(path.to_str().unwrap(), &BTreeMap::new()).unwrap()
-        });
-        assert_eq!(systems.map(|system| system.summary), ["old", "new"]);
-    }
-
-    #[test]
-    fn every_built_in_program_and_variant_can_be_a_base() {
-        let folder = tempfile::tempdir().unwrap();
-        for name in names() {
-            for base in
-                variants(name).iter().map(|variant| format!("{name}:{variant}")).chain([name.to_owned()])
-            {
-                // Without a variant, the file has the same name as that of its base.
-                let own = base.replace(':', "-");
-                let path = folder.path().join(format!("{own}.toml"));
-                std::fs::write(&path, format!("base = '{base}'\nname = 'my-{own}'")).unwrap();
-                let [derived, base] =
-                    [path.to_str().unwrap(), &base].map(|name| read(name, &BTreeMap::new()).unwrap());
-                assert_eq!((derived.summary, derived.nodes), (base.summary, base.nodes));
-            }
-        }
-    }
-
-    #[test]
-    fn clients_can_send_the_requests_of_every_workload_over_http() {
-        for workload in workloads() {
-            let mut text = format!(
-                "name = \"over-http-{0}\"\nworkloads = [\"{0}\"]\nsettle = \"1s\"\n[node]\ncommand = \"sh\"\nready = \"tcp://{{ip}}:1\"\n\
-                 [client.http]\nbase = \"http://{{ip}}:8000\"\n",
-                workload.name
-            );
-            for example in workload.requests {
-                let request: Body = serde_json::from_str(example.request).unwrap();
-                let reply: Body = serde_json::from_str(example.reply).unwrap();
-                let fields = |body: &Body, line: fn(&str) -> String| {
-                    let names = body.keys().filter(|name| *name != "type");
-                    names.map(|name| line(name)).collect::<Vec<_>>().join(", ")
-                };
-                let kind = request["type"].as_str().unwrap();
-                let json = fields(&request, |name| format!("{name} = \"{{{name}}}\""));
-                write!(text, "{kind} = {{ post = \"/{kind}\", json = {{ {json} }}").unwrap();
-                let found = fields(&reply, |name| format!("{name} = \"/{name}\""));
-                writeln!(text, "{} }}", if found.is_empty() { found } else { format!(", {found}") }).unwrap();
-            }
-            let folder = tempfile::tempdir().unwrap();
-            let path = folder.path().join("system.toml");
-            std::fs::write(&path, &text).unwrap();
-            let entry = read(path.to_str().unwrap(), &BTreeMap::new());
-            let entry = entry.unwrap_or_else(|error| panic!("{error}\n{text}"));
-            assert_eq!(entry.workloads, [workload.name]);
-        }
-    }
+pub fn programs(machine: Machine) -> Vec<System> {
+    names()
+        .map(|name| (machine.read_program)(name, &BTreeMap::new()).expect("a test reads all files"))
+        .collect()
 }

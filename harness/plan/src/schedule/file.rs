@@ -15,8 +15,8 @@ use serde_json::value::RawValue;
 
 use super::{Schedule, ScheduledOp};
 use crate::{
-    Capabilities, Faults, Nemesis, Plan, PlanError, PlanFile, RecordedFault, check_recorded, exists, line_of,
-    plain, registry,
+    Capabilities, Faults, Machine, Nemesis, Plan, PlanError, PlanFile, RecordedFault, check_recorded, exists,
+    line_of, plain, registry,
 };
 
 /// Maximum size of a schedule file, in bytes.
@@ -82,8 +82,8 @@ pub fn is_schedule(path: &Path) -> bool {
         })
 }
 
-/// Reads a schedule.
-pub fn read(path: &Path) -> Result<Schedule, PlanError> {
+/// Reads a schedule, for a run on this machine.
+pub fn read(path: &Path, machine: Machine) -> Result<Schedule, PlanError> {
     let origin = path.display().to_string();
     let wrong = |reason: String| PlanError { origin: origin.clone(), line: None, reason };
     let length = std::fs::metadata(path).map_err(|error| wrong(error.to_string()))?.len();
@@ -91,11 +91,15 @@ pub fn read(path: &Path) -> Result<Schedule, PlanError> {
         return Err(wrong(format!("more than {LARGEST} bytes: not a schedule")));
     }
     let text = std::fs::read_to_string(path).map_err(|error| wrong(error.to_string()))?;
-    parse(&origin, &text)
+    parse_for(&origin, &text, machine)
 }
 
-/// Parses the text of a schedule.
+/// Parses the text of a schedule for a reference system.
 pub fn parse(origin: &str, text: &str) -> Result<Schedule, PlanError> {
+    parse_for(origin, text, Machine::default())
+}
+
+fn parse_for(origin: &str, text: &str, machine: Machine) -> Result<Schedule, PlanError> {
     let wrong =
         |line: usize, reason: String| PlanError { origin: origin.to_owned(), line: Some(line), reason };
     let file: File<'_> = serde_json::from_str(text).map_err(|error| version_first(origin, text, &error))?;
@@ -125,7 +129,8 @@ pub fn parse(origin: &str, text: &str) -> Result<Schedule, PlanError> {
     let options = flags.options.clone();
     let simulation = flags.simulation.unwrap_or_default();
     let named = flags.workload_options.clone();
-    let plan = Plan::assemble(PlanFile::default(), Some((flags, origin, text)), None, Faults::default(), 0)?;
+    let on_machine = Faults { machine, ..Faults::default() };
+    let plan = Plan::assemble(PlanFile::default(), Some((flags, origin, text)), None, on_machine, 0)?;
     // Fields that a schedule omits get their defaults, not the values from the bug's plan.
     let mix = Mix::try_from(named).map_err(|reason| wrong(1, reason))?;
     let plan = Plan { mix, options, simulation, ..plan };

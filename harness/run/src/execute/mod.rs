@@ -1,22 +1,8 @@
 //! One run, from creating its folder to writing its report, against processes or simulated.
 
-#[cfg(feature = "live")]
-mod assertions;
-#[cfg(feature = "live")]
-mod clusters;
-#[cfg(feature = "live")]
-mod control_run;
-#[cfg(feature = "live")]
-mod follow;
-#[cfg(feature = "live")]
-mod live;
-#[cfg(feature = "live")]
-mod live_world;
-#[cfg(feature = "live")]
-mod log_matches;
-#[cfg(feature = "live")]
-mod maelstrom;
 mod notes;
+#[cfg(feature = "live")]
+pub(crate) mod processes;
 mod scripted;
 mod settings;
 mod simulated;
@@ -31,12 +17,12 @@ use std::path::{Path, PathBuf};
 use std::sync::atomic::AtomicBool;
 use std::time::Duration;
 
-use rashomon_report::index;
 use rashomon_core::{
     AnyProbe, Connections, History, Invariant, NodeId, NodeNames, Roles, Stalls, Time, Value, WorldError,
 };
 use rashomon_plan::schedule::Schedule;
 use rashomon_plan::{Nemesis, Plan, secrets};
+use rashomon_report::index;
 use rashomon_results::measurement::Recovery;
 use rashomon_results::terminal::Shown;
 use rashomon_results::trials::TrialStatus;
@@ -46,18 +32,10 @@ use rashomon_workloads::Workload;
 use thiserror::Error;
 
 use crate::budget::{LAST_REQUESTS, wrap_up};
-#[cfg(feature = "live")]
-use crate::custom::CustomTest;
 use crate::interpreter::shell::language::SCRIPT_FILE;
 use crate::interpreter::{Files, Interpreter, InterpreterError, Options, Shell, StateRecorder};
 use crate::progress::{Event, Observer, Phase};
 use crate::trace::{RunTrace, TraceGuard, ViolationMarker};
-#[cfg(feature = "live")]
-pub use clusters::live;
-#[cfg(feature = "live")]
-pub use live::shell;
-#[cfg(feature = "live")]
-pub use maelstrom::{MaelstromTest, maelstrom};
 pub use scripted::{ScriptedRun, Transcript, simulate_script};
 pub use settings::Settings;
 pub use simulated::{
@@ -272,27 +250,12 @@ fn command(settings: &Settings, plan: &Plan, folder: &RunFolder, has_shell: bool
 }
 
 impl Subject {
-    /// A workload that a system file defines.
-    #[cfg(feature = "live")]
-    fn custom(test: CustomTest) -> Subject {
-        Subject {
-            invariants: Vec::new(),
-            clients: test.clients(),
-            checkers: test.checkers(),
-            availability: None,
-            commands: Some(Box::new(test)),
-            repeats: 0,
-            shell: None,
-        }
-    }
-
     /// What a run of this plan is checked against.
     fn rules(&self, plan: &Plan, settings: &Settings) -> Rules {
         let mut rules = Rules::of(plan, self.checkers, &self.invariants);
         rules.guarantees.availability = self.availability;
         rules.guarantees.is_control_run = settings.is_control_run;
-        #[cfg(feature = "live")]
-        rules.known.extend_from_slice(settings.known(plan));
+        rules.known = settings.known(plan);
         rules
     }
 
@@ -352,7 +315,7 @@ fn perform(
     let command = command(settings, &plan, folder, shell.is_some());
     let mut stored_plan = write_plan(source.plan(), &command, folder)?;
     #[cfg(feature = "live")]
-    rashomon_plan::portable::store(&plan, folder)?;
+    rashomon_plan::system_files::portable::store(&plan, folder)?;
     let trace = RunTrace::start(folder, !settings.no_trace, shell.is_some())?;
     let observer = &mut ViolationMarker::new(observer, &trace.0);
     let mut sink = Files::create(folder, trace.0.clone())?;
@@ -470,15 +433,25 @@ fn execute(
     let run = CheckedRun::in_folder(&folder, facts, &plan.system.own_checkers, commands, settings.limits)?;
     let verdict = judge(&run, None);
     #[cfg(feature = "live")]
-    let (run, verdict) = match control_run::plan(&plan, &verdict, &run.facts.record.trials, &folder)? {
-        Some(control) if repeats > 0 => {
-            let mut run = run;
-            let control =
-                control_run::run(&control, repeats, &mut run.facts, &folder, settings, observer, interrupted);
-            let verdict = judge(&run, control.as_ref());
-            (run, verdict)
+    let (run, verdict) = {
+        use processes::control_run;
+        match control_run::plan(&plan, &verdict, &run.facts.record.trials, &folder)? {
+            Some(control) if repeats > 0 => {
+                let mut run = run;
+                let control = control_run::run(
+                    &control,
+                    repeats,
+                    &mut run.facts,
+                    &folder,
+                    settings,
+                    observer,
+                    interrupted,
+                );
+                let verdict = judge(&run, control.as_ref());
+                (run, verdict)
+            }
+            _ => (run, verdict),
         }
-        _ => (run, verdict),
     };
     let verdict = RunVerdict { info: verdict.info.timed(begun.elapsed()), ..verdict };
     let (mut facts, history) = run.into_parts();

@@ -3,10 +3,8 @@
 use std::path::PathBuf;
 
 use rashomon_nemesis::can_select;
-use rashomon_plan::Plan;
+use rashomon_plan::{KnownEntry, Plan};
 use rashomon_results::RunFolder;
-#[cfg(feature = "live")]
-use rashomon_system_file::KnownEntry;
 use rashomon_verdict::check::Limits;
 use rashomon_verdict::{MAX_TRIES, Retry};
 
@@ -92,11 +90,10 @@ impl Settings {
     }
 
     /// The `[[known]]` entries that apply to a run.
-    #[cfg(feature = "live")]
-    pub(super) fn known<'a>(&self, plan: &'a Plan) -> &'a [KnownEntry] {
-        match plan.system.kind.program() {
-            Some(program) if self.use_known => &program.known,
-            Some(_) | None => &[],
+    pub(super) fn known(&self, plan: &Plan) -> Vec<KnownEntry> {
+        match plan.system.kind.external() {
+            Some(program) if self.use_known => program.known_entries(),
+            Some(_) | None => Vec::new(),
         }
     }
 }

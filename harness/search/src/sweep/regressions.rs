@@ -24,7 +24,7 @@ fn verdict(path: &Path) -> RunVerdict {
         simulate(source, Limits::default(), false, &mut NoObserver, &AtomicBool::new(false)).unwrap().verdict
     };
     if schedule::is_schedule(path) {
-        return run(Source::Schedule(&schedule::read(path).unwrap()));
+        return run(Source::Schedule(&schedule::read(path, rashomon_plan::Machine::default()).unwrap()));
     }
     let (file, _) = rashomon_plan::read(path).unwrap();
     run(Source::Plan(&Plan::assemble(file, None, None, Faults::default(), 1).unwrap()))

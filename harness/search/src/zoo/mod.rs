@@ -15,7 +15,7 @@ use rashomon_plan::draw::{plan_in, plan_of};
 use rashomon_plan::{Environment, Faults, Plan, PlanError, PlanFile};
 use rashomon_results::RunVerdict;
 use rashomon_run::progress::NoObserver;
-use rashomon_run::{Settings, live};
+use rashomon_run::{LOCAL_MACHINE, Settings, live};
 use serde::Serialize;
 
 use crate::sweep::check;
@@ -279,7 +279,7 @@ impl Subject {
     pub fn live_plan(&self, seed: u64) -> Result<Plan, PlanError> {
         let flags = PlanFile { seed: Some(seed), ..self.flags() };
         if self.black_box {
-            plan_in(Environment::Processes, seed, &flags)
+            plan_in(Environment::Processes, LOCAL_MACHINE, seed, &flags)
         } else {
             Plan::assemble(flags, None, None, Faults::default(), seed)
         }

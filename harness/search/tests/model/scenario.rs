@@ -9,7 +9,9 @@ use rashomon_core::{DiskKind, FabricKind, Time};
 use rashomon_plan::{Environment, Faults, Plan, PlanFile};
 use rashomon_results::{RunInfo, Shard, Status};
 use rashomon_run::progress::{Event, Observer};
-use rashomon_run::{Experience, FinishedRun, Host, RunError, SearchRun, Settings, TimeBudget, VirtualHost};
+use rashomon_run::{
+    Experience, FinishedRun, Host, LOCAL_MACHINE, RunError, SearchRun, Settings, TimeBudget, VirtualHost,
+};
 use rashomon_search::sweep::{Exploration, PlanRunner};
 
 use crate::cluster::interceptor::Interceptor;
@@ -124,7 +126,8 @@ impl Scenario {
             disk: Some(DiskKind::default()),
             ..file
         };
-        let faults = Faults { environment: Environment::VirtualHost, ..Faults::default() };
+        let faults =
+            Faults { environment: Environment::VirtualHost, machine: LOCAL_MACHINE, ..Faults::default() };
         Plan::assemble(flags, None, None, faults, 1).unwrap()
     }
 }

@@ -3,25 +3,23 @@
 use rashomon_adapters::fields::{Field, ProgramError};
 use rashomon_core::{FaultKind, NodePhase, unknown};
 use regex_lite::Regex;
-use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
 use crate::Program;
 
-/// An accepted finding. A failure matches if it meets all conditions.
-#[derive(Clone, Debug, Serialize, Deserialize)]
-pub struct KnownEntry {
+/// One table `[[known]]`: an accepted finding, with its conditions.
+#[derive(Clone, Debug)]
+pub struct KnownTable {
     /// The names that the anomaly may have.
     pub anomalies: Vec<String>,
     /// The fault that must come before the anomaly.
     pub fault: Option<FaultKind>,
-    /// The role that this fault must have hit, or [`KnownEntry::ALL_ROLES`].
+    /// The role that this fault must have hit, or [`KnownTable::ALL_ROLES`].
     pub target: Option<String>,
     /// The role that must have failed.
     pub role: Option<String>,
     /// The phase in which the failure must occur.
     pub during: Option<NodePhase>,
     /// The pattern that a line of an affected node must match.
-    #[serde(serialize_with = "serialize_log", deserialize_with = "deserialize_log")]
     pub log: Option<Regex>,
     /// Why the finding is accepted.
     pub reason: String,
@@ -29,31 +27,26 @@ pub struct KnownEntry {
     pub place: String,
 }
 
-impl KnownEntry {
+impl KnownTable {
     /// The `target` of a fault that hits all roles at once.
     pub const ALL_ROLES: &str = "(all)";
 
-    /// Whether the entry is about anomalies of this name.
-    pub fn names(&self, anomaly: &str) -> bool {
-        self.anomalies.iter().any(|name| name == anomaly)
-    }
-
     /// Reads all entries. They may name the roles and the custom faults of `program`.
-    pub(super) fn read_all(field: &Field, program: &Program) -> Result<Vec<KnownEntry>, ProgramError> {
+    pub(super) fn read_all(field: &Field, program: &Program) -> Result<Vec<KnownTable>, ProgramError> {
         if field.scalar()? == false {
             return Ok(Vec::new());
         }
         let entries = field.list().map_err(|_| field.error("write each entry as a table [[known]]"))?;
-        entries.iter().map(|entry| KnownEntry::read(entry, program)).collect()
+        entries.iter().map(|entry| KnownTable::read(entry, program)).collect()
     }
 
-    fn read(field: &Field, program: &Program) -> Result<KnownEntry, ProgramError> {
+    fn read(field: &Field, program: &Program) -> Result<KnownTable, ProgramError> {
         let mut table = field.table("[[known]]")?.with(&super::keys::KNOWN);
         table.check_names()?;
         let ProgramError { origin, line, .. } = table.error("");
         let roles: Vec<&str> = program.roles.iter().map(|role| role.name.as_str()).collect();
-        let targets = [&roles[..], &[KnownEntry::ALL_ROLES]].concat();
-        Ok(KnownEntry {
+        let targets = [&roles[..], &[KnownTable::ALL_ROLES]].concat();
+        Ok(KnownTable {
             anomalies: read_anomalies(&table.need("anomaly")?)?,
             fault: table.read("fault", |field| read_fault(field, &program.custom_faults()))?,
             target: table.read("target", |field| read_role(field, &targets))?,
@@ -109,20 +102,4 @@ fn read_log(field: &Field) -> Result<Regex, ProgramError> {
         return Err(field.error("this pattern matches almost any line"));
     }
     Ok(pattern)
-}
-
-#[expect(clippy::ref_option, reason = "serde passes a reference to the field")]
-fn serialize_log<S: Serializer>(pattern: &Option<Regex>, serializer: S) -> Result<S::Ok, S::Error> {
-    pattern.as_ref().map(Regex::as_str).serialize(serializer)
-}
-
-/// Compiles a pattern from the files of a run. There, as in its logs, a secret has become a placeholder such
-/// as `{env.TOKEN}`, whose brace must be escaped. Fails if the pattern has another syntax error.
-pub fn stored_pattern(pattern: &str) -> Result<Regex, regex_lite::Error> {
-    Regex::new(pattern).or_else(|_| Regex::new(&pattern.replace("{env.", r"\{env.")))
-}
-
-fn deserialize_log<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Option<Regex>, D::Error> {
-    let pattern = Option::<String>::deserialize(deserializer)?;
-    pattern.as_deref().map(stored_pattern).transpose().map_err(serde::de::Error::custom)
 }

@@ -149,7 +149,7 @@ fn parse_variant(
         setup_timeout,
         client,
     };
-    let read_known = |field: &Field| known::KnownEntry::read_all(field, &program);
+    let read_known = |field: &Field| known::KnownTable::read_all(field, &program);
     program.known = file.read("known", read_known)?.unwrap_or_default();
     templates::try_out(&mut program)?;
     let upgrade = file.take("upgrade-to");

@@ -4,9 +4,9 @@ use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 
 use rashomon_core::{HARNESS_LOG_PREFIX, NodeId, Time, is_backtrace};
+use rashomon_plan::secrets;
 use rashomon_results::logs::without_colours;
 use rashomon_results::{Note, NoteKind, RunVerdict, Status, counted, is_error, quotes};
-use rashomon_system_file::secrets;
 
 use super::Triage;
 use super::story::{MAX_PATTERNS, is_traceback_heading, pattern};

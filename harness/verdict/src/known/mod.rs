@@ -25,9 +25,9 @@ use std::ops::{Range, RangeInclusive};
 use std::time::Duration;
 
 use rashomon_core::{Cause, History, NodeId, NodeNames, Problem, Roles, Time, Validity, Verdict};
+use rashomon_plan::KnownEntry;
 use rashomon_results::measurement::Recovery;
 use rashomon_results::{EntryInfo, Note, NoteKind, RunFinding, RunVerdict, Status, headline};
-use rashomon_system_file::KnownEntry;
 use regex_lite::Regex;
 
 use super::judge::of_other_run;

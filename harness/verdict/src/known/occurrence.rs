@@ -4,8 +4,8 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use rashomon_core::{Anomaly, FaultKind, Kind, NodeId, NodePhase, Time};
+use rashomon_plan::KnownEntry;
 use rashomon_results::{Blame, VERIFY_FAILED, failed_test};
-use rashomon_system_file::KnownEntry;
 use regex_lite::Regex;
 
 use super::origin::{self, Origin};

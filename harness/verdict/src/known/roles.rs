@@ -3,8 +3,8 @@
 use std::collections::BTreeSet;
 
 use rashomon_core::{Anomaly, NodeId, Point};
+use rashomon_plan::KnownEntry;
 use rashomon_results::services::ALL;
-use rashomon_system_file::KnownEntry;
 
 use super::Triage;
 use super::occurrence::{detail, node};

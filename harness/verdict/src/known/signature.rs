@@ -4,8 +4,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use rashomon_core::{Anomaly, FaultKind, NodePhase, Value};
+use rashomon_plan::KnownEntry;
 use rashomon_results::{VERIFY_FAILED, assertions, cause, failed_test};
-use rashomon_system_file::KnownEntry;
 
 use super::NO_RECOVERY;
 use super::occurrence::Occurrence;

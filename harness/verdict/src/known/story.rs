@@ -5,9 +5,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use rashomon_core::{HARNESS_LOG_PREFIX, Kind, NodeId, SilentConnection, Time};
+use rashomon_plan::secrets;
 use rashomon_results::logs::without_colours;
 use rashomon_results::{counted, is_error, quotes};
-use rashomon_system_file::secrets;
 
 use super::Triage;
 use super::occurrence::{Occurrence, detail};

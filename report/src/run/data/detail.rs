@@ -3,8 +3,8 @@
 use std::collections::BTreeMap;
 
 use rashomon_core::{History, Op, Time, Value};
-use serde::Serialize;
 use rashomon_results::describe;
+use serde::Serialize;
 
 use super::exact;
 use super::operations::{Operation, Operations, Outcome, bucket_width};

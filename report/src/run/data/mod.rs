@@ -16,12 +16,12 @@ pub(super) mod state;
 use std::collections::BTreeMap;
 
 use rashomon_core::{Anomaly, FaultId, History, NodeId, Time, TraceEvent, Value};
-use serde::Serialize;
 use rashomon_results::anomalies::moment;
+use rashomon_results::describe::Pair;
 use rashomon_results::faults::FaultSpan;
 use rashomon_results::plan::PlanView;
 use rashomon_results::trails::Trails;
-use rashomon_results::describe::Pair;
+use serde::Serialize;
 
 use super::transactions::Cycle;
 use super::{Parts, logs};

@@ -3,11 +3,11 @@
 use std::collections::BTreeMap;
 
 use rashomon_core::{Anomaly, NodeId};
-use serde::Serialize;
 use rashomon_results::Blame;
 use rashomon_results::anomalies::moment;
-use rashomon_results::trails::{Subject, Trails};
 use rashomon_results::describe;
+use rashomon_results::trails::{Subject, Trails};
+use serde::Serialize;
 
 use super::super::logs;
 use super::detail::LONGEST_TEXT;

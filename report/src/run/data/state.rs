@@ -4,8 +4,8 @@
 use std::cmp::Reverse;
 
 use rashomon_core::{Anomaly, Lane, LaneState, RecordedView, Time, Value};
-use serde::Serialize;
 use rashomon_results::describe;
+use serde::Serialize;
 
 use super::{ANOMALIES, Parts, exact, micros};
 

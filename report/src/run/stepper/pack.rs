@@ -12,9 +12,9 @@ use base64::prelude::{BASE64_STANDARD, Engine};
 use flate2::Compression;
 use flate2::write::GzEncoder;
 use rashomon_core::{Map, NodeId, Time, Trace, TraceEvent, Value};
-use serde::Serialize;
-use rashomon_results::trails::{Follower, TrailSet, Trails};
 use rashomon_results::store::redact;
+use rashomon_results::trails::{Follower, TrailSet, Trails};
+use serde::Serialize;
 
 use super::super::data::quote_large_numbers;
 use super::super::logs::without_module;

@@ -2,8 +2,8 @@
 
 use maud::{Markup, html};
 use rashomon_core::{Time, Trace};
-use rashomon_results::trails::Trails;
 use rashomon_results::describe;
+use rashomon_results::trails::Trails;
 
 use super::super::{Parts, logs, state};
 use super::pack::Packed;

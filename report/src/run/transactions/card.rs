@@ -4,9 +4,8 @@
 
 use maud::{Markup, html};
 use rashomon_core::{Anomaly, History, Kind, Op};
-use serde_json::Value;
 use rashomon_results::describe::{self, Pair};
-
+use serde_json::Value;
 
 /// Maximum number of lines of a card.
 const LINES: usize = 7;

@@ -4,9 +4,8 @@ use std::collections::BTreeSet;
 
 use maud::{Markup, html};
 use rashomon_core::Anomaly;
-use serde_json::Value;
 use rashomon_results::describe;
-
+use serde_json::Value;
 
 /// Maximum number of edges listed.
 const LISTED: usize = 200;

@@ -21,9 +21,9 @@ use serde::Serialize;
 
 use crate::model::measurement::{Measurement, Reading};
 use crate::store::document;
+pub use crate::text::comparison::{CHANGE_COLUMNS, change_cells};
 use crate::text::describe;
 use crate::{RunFolder, RunVerdict, StoreError};
-pub use crate::text::comparison::{CHANGE_COLUMNS, change_cells};
 pub use baseline::Baseline;
 use changes::{Change, StoredChange};
 use rows::Row;
@@ -120,7 +120,7 @@ pub struct MeasuredRun {
     pub valid: Validity,
     pub(crate) summary: String,
     /// The titles of its violations. They do not depend on the seed.
-    pub(crate) findings: BTreeSet<String>,
+    pub findings: BTreeSet<String>,
     /// The command that repeats this run alone.
     #[serde(skip)]
     pub command: String,

@@ -18,7 +18,7 @@ const LEGEND: &str = "Medians with 90% confidence intervals, or with the range o
 
 /// A table with a column for each system and value.
 pub struct Summary<'a> {
-    /// The heading above the names of the rows.
+    /// The title of the table.
     pub title: String,
     /// The heading and the runs of each column.
     pub columns: Vec<(String, Vec<&'a MeasuredRun>)>,

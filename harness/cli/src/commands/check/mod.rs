@@ -9,7 +9,6 @@ use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
-use rashomon_report::{Parts, render_parts, render_with};
 use rashomon_checkers::formats::{EventCounts, Format, Recording};
 use rashomon_checkers::isolation::Level;
 use rashomon_checkers::{
@@ -17,6 +16,7 @@ use rashomon_checkers::{
 };
 use rashomon_core::{Cause, History, Validity, Verdict};
 use rashomon_live::command::Task;
+use rashomon_report::{Parts, render_parts, render_with};
 use rashomon_results::{RunFolder, RunInfo, RunVerdict, Totals};
 use rashomon_run::custom;
 use rashomon_verdict::{Threads, judge_history};

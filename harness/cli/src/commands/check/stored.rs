@@ -5,10 +5,12 @@ use std::path::Path;
 use std::time::{Duration, Instant};
 
 use rashomon_checkers::formats::Format;
+use rashomon_plan::ExternalProgram;
 use rashomon_plan::System;
-use rashomon_plan::registry::{is_program, read_program};
+use rashomon_plan::registry::is_program;
 use rashomon_results::{Ended, RunFolder, Status};
 use rashomon_run::custom::CustomTest;
+use rashomon_run::read_program;
 use rashomon_verdict::Commands;
 use rashomon_verdict::check::Limits;
 use rashomon_verdict::stored::{JudgedRun, Options, judge_folder};
@@ -25,9 +27,10 @@ pub(super) fn check(path: &Path, arguments: &CheckArguments) -> Result<Checked, 
     let commands = |folder: &RunFolder, workload: &str| -> Option<Box<dyn Commands>> {
         Some(Box::new(CustomTest::new(program?, workload, folder.path(), Path::new("/proc/self/exe"))?))
     };
+    let known = program.map(ExternalProgram::known_entries);
     let options = Options {
         limits: Limits { time: arguments.budget, bytes: arguments.budget_memory, ..Limits::default() },
-        known: program.map(|program| &program.known[..]),
+        known: known.as_deref(),
         isolation: arguments.isolation,
         commands: arguments.run_commands.then_some(&commands),
     };

@@ -62,7 +62,10 @@ pub(crate) fn run(arguments: &CompareArguments) -> Result<Exit, CommandError> {
     if comparison.runs.is_empty() {
         return Ok(exit);
     }
-    let page = comparison.write(&driver.shared.out).and_then(|()| rashomon_report::comparison::write(&comparison, &driver.shared.out)).map_err(|error| CommandError::harness(&error))?;
+    let page = comparison
+        .write(&driver.shared.out)
+        .and_then(|()| rashomon_report::comparison::write(&comparison, &driver.shared.out))
+        .map_err(|error| CommandError::harness(&error))?;
     if arguments.json {
         outln!(
             "{}",

@@ -4,8 +4,10 @@ use std::collections::BTreeMap;
 
 use rashomon_core::{OptionInfo, Unit};
 use rashomon_plan::System;
-use rashomon_plan::registry::{self, Program};
+use rashomon_plan::{registry, system_files};
 use rashomon_results::terminal::{Align, Table};
+use rashomon_run::{LOCAL_MACHINE, read_program};
+use rashomon_system_file::Program;
 use serde_json::{Value, json};
 
 use super::ListArguments;
@@ -14,11 +16,11 @@ use crate::output::terminal;
 
 pub(super) fn list(arguments: &ListArguments) -> Exit {
     let mut systems: Vec<System> =
-        registry::systems().into_iter().map(System::from).chain(registry::programs()).collect();
+        registry::systems().into_iter().map(System::from).chain(registry::programs(LOCAL_MACHINE)).collect();
     if let Some(name) = &arguments.name {
         systems.retain(|system| system.name == *name);
         if registry::is_program(name) {
-            match registry::read_program(name, &BTreeMap::new()) {
+            match read_program(name, &BTreeMap::new()) {
                 Ok(program) => systems = vec![program],
                 Err(error) => return fail(Exit::Usage, &error),
             }
@@ -61,10 +63,10 @@ fn details(system: &System) {
         ("expected anomalies", system.flaw.map(|flaw| flaw.anomalies.join(", ")).unwrap_or_default()),
     ];
     table([&system.name, &system.summary], facts);
-    let variant = |name: String| {
-        registry::read_program(&format!("{}:{name}", system.argument()), &BTreeMap::new()).ok()
-    };
-    let variants: Vec<_> = registry::variants(system.argument()).into_iter().filter_map(variant).collect();
+    let variant =
+        |name: String| read_program(&format!("{}:{name}", system.argument()), &BTreeMap::new()).ok();
+    let variants: Vec<_> =
+        system_files::variants(system.argument()).into_iter().filter_map(variant).collect();
     table(
         ["variant", "what it is"],
         variants.iter().map(|variant| (variant.argument(), variant.summary.clone())),

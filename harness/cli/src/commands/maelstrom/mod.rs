@@ -100,6 +100,7 @@ fn planned(arguments: &MaelstromTestArguments) -> Result<MaelstromTest, String> 
         nodes: nodes.len() as u16,
         fabric: FabricKind::default(),
         disk: DiskKind::default(),
+        machine: rashomon_run::LOCAL_MACHINE,
         impossible_faults: Vec::new(),
         has_drawn_faults: false,
         workload: known.name.to_owned(),

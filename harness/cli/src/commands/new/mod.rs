@@ -102,8 +102,6 @@ fn text(path: &Path) -> String {
 
 #[cfg(test)]
 mod tests {
-    use rashomon_plan::registry;
-
     use super::*;
 
     /// Loads `text` as a system file. Replaces the placeholder command by `sh`, so that the program exists.
@@ -111,7 +109,7 @@ mod tests {
         let folder = tempfile::tempdir().unwrap();
         let path = folder.path().join("new.toml");
         std::fs::write(&path, text.replace("./my-program", "sh")).unwrap();
-        let system = registry::read_program(path.to_str().unwrap(), &[].into());
+        let system = rashomon_run::read_program(path.to_str().unwrap(), &[].into());
         let installed = |system: rashomon_plan::System| {
             system.kind.program().unwrap().installed()?;
             Ok(system.workloads)

@@ -5,10 +5,10 @@ use std::path::{Path, PathBuf};
 use anyhow::Context;
 use rashomon_core::Class;
 use rashomon_live::command::Recipe;
-use rashomon_plan::portable::SHRUNK_PLAN;
+use rashomon_plan::system_files::portable::SHRUNK_PLAN;
 use rashomon_plan::{Plan, registry};
-use rashomon_results::RunFolder;
 use rashomon_report::BugReport;
+use rashomon_results::RunFolder;
 use rashomon_search::shrink::live::{history, sentence};
 
 use super::{Summary, repeat_command};

@@ -58,7 +58,7 @@ pub(crate) fn run(arguments: &ShrinkArguments) -> Result<Exit, CommandError> {
     let original = Original::read(&run, |note| errln!("note: {note}"))?;
     let system = &original.plan.system;
     let out = arguments.out.clone().unwrap_or_else(|| run.join("shrunk"));
-    let file = out.join(rashomon_plan::portable::SHRUNK_PLAN);
+    let file = out.join(rashomon_plan::system_files::portable::SHRUNK_PLAN);
     let mut driver =
         Driver::start(Environment::Processes, [&original.plan], &out)?.with_jobs(arguments.jobs.into());
     driver.shared.use_known = original.use_known;

@@ -7,10 +7,10 @@ use std::ops::ControlFlow;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use rashomon_report::index;
 use indicatif::ProgressBar;
 use rashomon_live::logging::OrLog;
 use rashomon_plan::Plan;
+use rashomon_report::index;
 use rashomon_results::{RunFolder, RunVerdict};
 use rashomon_run::interpreter::InterpreterError;
 use rashomon_run::progress::NoObserver;

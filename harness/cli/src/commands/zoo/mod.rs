@@ -5,10 +5,10 @@ mod table;
 
 use std::time::Instant;
 
-use rashomon_report::index;
 use clap::Args;
 use rashomon_core::Map;
 use rashomon_plan::{Environment, registry};
+use rashomon_report::index;
 use rashomon_results::{Case, RunInfo, Shard, Suite};
 use rashomon_search::stop_if;
 use rashomon_search::zoo::{Effort, Examination, SearchResult, Subject, Variant, ZooOutcome};

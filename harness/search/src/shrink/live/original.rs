@@ -6,8 +6,10 @@ use std::time::Duration;
 
 use rashomon_core::{History, Point, Target, Time, Validity};
 use rashomon_plan::replay::{recorded, waited};
+use rashomon_plan::system_files::portable;
 use rashomon_plan::{Environment, Faults, Plan, PlanError, is_first_start};
 use rashomon_results::{Blame, Ended, Finding, RunFolder, RunVerdict, ScheduleEntry, Status, StoreError};
+use rashomon_run::LOCAL_MACHINE;
 use rashomon_verdict::Facts;
 use rashomon_verdict::check::{HistoryFile, Limits};
 
@@ -58,8 +60,9 @@ impl Original {
         let schedule =
             folder.schedule().map_err(unreadable)?.ok_or_else(|| wrong("the run has no schedule"))?;
         let (mut file, _) = rashomon_plan::read(&folder.plan_file())?;
-        rashomon_plan::portable::locate(&mut file, &folder.plan_file())?.into_iter().for_each(note);
-        let faults = Faults { environment: Environment::Processes, ..Faults::default() };
+        portable::locate(&mut file, &folder.plan_file(), LOCAL_MACHINE)?.into_iter().for_each(note);
+        let faults =
+            Faults { environment: Environment::Processes, machine: LOCAL_MACHINE, ..Faults::default() };
         let plan = Plan::assemble(file, None, None, faults, 0).map_err(|error| wrong(&error.reason))?;
         // The history only decides which faults are tried first.
         let mut original =

@@ -3,9 +3,9 @@
 use std::path::Path;
 use std::sync::atomic::AtomicBool;
 
-use rashomon_report::index;
 use rashomon_core::Validity;
 use rashomon_plan::{Plan, Schedule};
+use rashomon_report::index;
 use rashomon_results::{RunFolder, Shrunk, Size};
 use rashomon_run::progress::NoObserver;
 use rashomon_run::{FinishedRun, RunError, Settings, scheduled_in};

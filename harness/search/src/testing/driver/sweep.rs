@@ -6,8 +6,8 @@ use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::mpsc::channel;
 use std::time::Instant;
 
-use rashomon_report::index;
 use rashomon_core::{Seed, Validity};
+use rashomon_report::index;
 use rashomon_results::{Case, Note, NoteKind, RunInfo, Shard, StoreError};
 use rashomon_run::{FinishedRun, RunError, seeded};
 

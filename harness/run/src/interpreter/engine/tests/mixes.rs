@@ -10,7 +10,7 @@ use rashomon_core::{Call, Outcome, Time};
 use rashomon_results::{NoteKind, RunVerdict, Status};
 use serde_json::json;
 
-use super::run_settling_program;
+use super::programs::run_settling_program;
 
 const MS: Duration = Duration::from_millis(1);
 const TIMEOUT: Duration = Duration::from_secs(1);

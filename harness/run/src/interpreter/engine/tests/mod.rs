@@ -255,49 +255,6 @@ pub(super) fn verdict(record: &Record) -> rashomon_results::RunVerdict {
     judge(&CheckedRun::in_memory(facts, rashomon_core::History::default(), &[], Limits::default()), None)
 }
 
-/// Tests a program in the fake world, with these further `fields` of a plan. `answer` gets the time and the
-/// number of faults so far.
-#[cfg(feature = "live")]
-pub(super) fn run_program(
-    workload: &str,
-    fields: &str,
-    answer: impl FnMut(Time, u32, &Call) -> (Duration, Outcome) + 'static,
-) -> rashomon_results::RunVerdict {
-    run_settling_program("1s", workload, fields, answer)
-}
-
-/// Like [`run_program`], with this `settle` time.
-#[cfg(feature = "live")]
-fn run_settling_program(
-    settle: &str,
-    workload: &str,
-    fields: &str,
-    mut answer: impl FnMut(Time, u32, &Call) -> (Duration, Outcome) + 'static,
-) -> rashomon_results::RunVerdict {
-    let file = tempfile::Builder::new().suffix(".toml").tempfile().unwrap();
-    let text = format!(
-        "name = 'fake'
-        nodes = 1
-        workloads = ['{workload}']
-        recovery-timeout = '20s'
-        settle = '{settle}'
-        node = {{ command = 'true', ready = {{ log = 'ready' }} }}
-        [client.stdio]"
-    );
-    std::fs::write(&file, text).unwrap();
-    let plan = plan(&format!(
-        r#"{{"version":1,"system":"{}","fabric":"loopback",{fields}}}"#,
-        file.path().display()
-    ));
-    let mut world = FakeWorld::new(|_, _| None);
-    let injected = Rc::clone(&world.injected);
-    world.answer = Box::new(move |now, call| Some(answer(now, injected.get(), call)));
-    world.nodes.truncate(usize::from(plan.nodes));
-    let mut workload = (plan.system.workload(workload).unwrap().make)();
-    workload.track_backlog(true);
-    verdict(&interpret_with(&plan, &mut world, workload.as_mut(), Options::default()).0)
-}
-
 /// The names of the violations that the interpreter has found itself.
 fn anomalies(record: &Record) -> Vec<String> {
     verdict(record)

@@ -1,20 +1,64 @@
 //! The checks of programs, against servers that are functions in a fake world.
 
 use std::collections::BTreeMap;
+use std::rc::Rc;
 use std::time::Duration;
 
 use rand::RngExt;
 use rashomon_core::{Call, ClientConnection, Outcome, Reason, ReasonKind, Seed, Time, Value};
+use rashomon_plan::{Faults, Plan, parse};
 use rashomon_results::{RunVerdict, Status};
 use serde_json::json;
 
-use super::run_program;
+use super::{FakeWorld, Options, interpret_with, verdict};
 
 const MS: Duration = Duration::from_millis(1);
 const TIMEOUT: Duration = Duration::from_secs(1);
 const NO_FAULTS: &str = r#""time-limit":"8s","rate":50,"nemesis":{"kinds":[]}"#;
 const ONE_KILL: &str = r#""time-limit":"8s","rate":50,
     "nemesis":{"script":[{"at":"1s","for":"1s","do":{"fault":"kill"}}]}"#;
+
+/// Tests a program in the fake world, with these further `fields` of a plan. `answer` gets the time and the
+/// number of faults so far.
+fn run_program(
+    workload: &str,
+    fields: &str,
+    answer: impl FnMut(Time, u32, &Call) -> (Duration, Outcome) + 'static,
+) -> RunVerdict {
+    run_settling_program("1s", workload, fields, answer)
+}
+
+/// Like [`run_program`], with this `settle` time.
+pub(super) fn run_settling_program(
+    settle: &str,
+    workload: &str,
+    fields: &str,
+    mut answer: impl FnMut(Time, u32, &Call) -> (Duration, Outcome) + 'static,
+) -> RunVerdict {
+    let file = tempfile::Builder::new().suffix(".toml").tempfile().unwrap();
+    let text = format!(
+        "name = 'fake'
+        nodes = 1
+        workloads = ['{workload}']
+        recovery-timeout = '20s'
+        settle = '{settle}'
+        node = {{ command = 'true', ready = {{ log = 'ready' }} }}
+        [client.stdio]"
+    );
+    std::fs::write(&file, text).unwrap();
+    let text =
+        format!(r#"{{"version":1,"system":"{}","fabric":"loopback",{fields}}}"#, file.path().display());
+    let faults = Faults { machine: crate::LOCAL_MACHINE, ..Faults::default() };
+    crate::register_systems();
+    let plan = Plan::assemble(parse("test", &text).unwrap(), None, None, faults, 1).unwrap();
+    let mut world = FakeWorld::new(|_, _| None);
+    let injected = Rc::clone(&world.injected);
+    world.answer = Box::new(move |now, call| Some(answer(now, injected.get(), call)));
+    world.nodes.truncate(usize::from(plan.nodes));
+    let mut workload = (plan.system.workload(workload).unwrap().make)();
+    workload.track_backlog(true);
+    verdict(&interpret_with(&plan, &mut world, workload.as_mut(), Options::default()).0)
+}
 
 fn reply(call: &Call, field: &str, value: Value) -> Outcome {
     let kind = json!(format!("{}_ok", call.body["type"].as_str().unwrap()));

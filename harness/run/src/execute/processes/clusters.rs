@@ -16,8 +16,8 @@ use rashomon_results::trials::{TrialResult, TrialStatus};
 use rashomon_results::{Note, NoteKind, RunVerdict, Status};
 use rashomon_verdict::{InjectedFault, MAX_CONTROL_RUNS, clusters};
 
-use super::{FinishedRun, RunError, Settings};
 use crate::budget::final_waits;
+use crate::execute::{FinishedRun, RunError, Settings};
 use crate::progress::{Event, Logged, Observer};
 
 /// Maximum number of fresh clusters for a plan with random faults, which may hit the same known failure

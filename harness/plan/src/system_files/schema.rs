@@ -7,7 +7,7 @@ use schemars::generate::SchemaSettings;
 use schemars::transform::RecursiveTransform;
 use serde_json::{Value, json};
 
-use super::PlanFile;
+use crate::PlanFile;
 
 /// The keys of a plan that `[defaults]` cannot have.
 pub(super) const WITHOUT_DEFAULT: [&str; 3] = ["system", "settings", "version"];

@@ -2,12 +2,11 @@
 //! run.
 
 use rashomon_core::{Disruption, FabricKind, FaultKind, Map, Value};
-use rashomon_system_file::{PlanDefault, ProgramError};
+use rashomon_system_file::{PlanDefault, Program, ProgramError};
 use serde_json::json;
 
 use super::schema::WITHOUT_DEFAULT;
-use super::{Environment, Faults, Nemesis, PlanError, PlanFile, mixes, overlay, parse_kinds, plain};
-use crate::System;
+use crate::{Environment, Faults, Nemesis, PlanError, PlanFile, System, mixes, overlay, parse_kinds, plain};
 
 impl From<ProgramError> for PlanError {
     fn from(error: ProgramError) -> PlanError {
@@ -15,16 +14,14 @@ impl From<ProgramError> for PlanError {
     }
 }
 
-/// Fills in the unset fields of a plan from the system file, if there is one.
+/// Fills in the unset fields of a plan from the system file.
 pub(super) fn complete(
+    program: &Program,
     mut asked: PlanFile,
     system: &System,
     faults: &mut Faults,
 ) -> Result<PlanFile, PlanError> {
     let refuse = |reason: &str| Err(PlanError::of_flags(format!("{} {reason}", system.name)));
-    let Some(program) = system.kind.program() else {
-        return Ok(asked);
-    };
     let custom = program.custom_faults();
     let mut interval = None;
     for default in &program.defaults {
@@ -77,7 +74,7 @@ pub(super) fn complete(
         if *asked.fabric.get_or_insert(FabricKind::Tun) != FabricKind::Tun {
             return refuse("has images, which run only on the tun network");
         }
-        if let Err(error) = rashomon_live::check_tun(program.has_user()) {
+        if let Err(error) = (faults.machine.check_tun)(program.has_user()) {
             return refuse(&format!(
                 "has images, which need the tun network: {error}; see `rashomon doctor`"
             ));
@@ -128,9 +125,8 @@ fn error(default: &PlanDefault, reason: &str) -> PlanError {
     PlanError { reason: format!("`{}`: {reason}", default.name), ..default.place.clone().into() }
 }
 
-/// Attributes an error without a line number to the default that contains `token`, unless `asked` sets that
-/// field.
-pub(super) fn locate(cause: PlanError, token: &str, system: &System, asked: &PlanFile) -> PlanError {
+/// See [`ExternalProgram::locate_error`](crate::ExternalProgram::locate_error).
+pub(super) fn locate(program: &Program, cause: PlanError, token: &str, asked: &PlanFile) -> PlanError {
     let token = token.split('#').next().unwrap_or_default().trim_matches('"');
     let asked = json!(asked);
     let has_token = |default: &&PlanDefault| {
@@ -138,6 +134,6 @@ pub(super) fn locate(cause: PlanError, token: &str, system: &System, asked: &Pla
             && asked[&default.name].is_null()
             && (default.name == token || default.value.to_string().contains(token))
     };
-    let default = system.kind.program().and_then(|program| program.defaults.iter().find(has_token));
+    let default = program.defaults.iter().find(has_token);
     default.map(|default| error(default, &cause.reason)).unwrap_or(cause)
 }

@@ -8,7 +8,8 @@ use rashomon_live::{LiveWorld, LogFindings};
 use rashomon_results::{Network, NodeReport, Note, NoteKind};
 use rashomon_verdict::Record;
 
-use super::{Finished, RunWorld, assertions, log_matches};
+use super::{assertions, log_matches};
+use crate::execute::{Finished, RunWorld};
 
 impl RunWorld for LiveWorld {
     fn unconfirmed_starts(&self) -> &[NodeId] {

@@ -8,7 +8,7 @@ use rashomon_results::RunFolder;
 use rashomon_workloads::Workload;
 
 use super::live::start_log;
-use super::{FinishedRun, RunError, Settings, Source, Subject, execute};
+use crate::execute::{FinishedRun, RunError, Settings, Source, Subject, execute};
 use crate::progress::{Logged, Observer};
 
 /// A test of a program that speaks Maelstrom's protocol.
@@ -53,7 +53,7 @@ pub fn maelstrom(
         interrupted,
         |folder, trace| {
             let seed = plan.seed;
-            let tracer = trace.tracer(None);
+            let tracer = super::tracer::start(trace, None);
             let dir = folder.to_owned();
             let executable = settings.executable.clone();
             Ok(Box::new(MaelstromWorld::start(MaelstromConfig { executable, seed, dir, tracer, ..config })?))

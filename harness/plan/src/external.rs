@@ -2,10 +2,9 @@
 //!
 //! These traits keep both independent of system files, whose parser needs Linux and all client protocols.
 
-#[cfg(feature = "live")]
-mod system_file;
-
+use std::any::Any;
 use std::collections::BTreeMap;
+use std::fmt::Debug;
 use std::time::Duration;
 
 use rashomon_core::rpc::Body;
@@ -13,10 +12,22 @@ use rashomon_core::{FaultKind, TestCommand};
 use rashomon_results::{Note, UsedImage};
 use rashomon_workloads::Syntax;
 
-use super::PlanError;
+use super::{Faults, KnownEntry, PlanError, PlanFile, System};
 
 /// An external program, as its system file describes it.
-pub trait ExternalProgram {
+pub trait ExternalProgram: Any + Debug + Send + Sync {
+    /// Fills in the unset fields of a plan from `[defaults]`, and refuses a plan that the program cannot run.
+    fn complete_plan(
+        &self,
+        asked: PlanFile,
+        system: &System,
+        faults: &mut Faults,
+    ) -> Result<PlanFile, PlanError>;
+
+    /// Attributes an error without a line number to the default that contains `token`, unless `asked` sets
+    /// that field.
+    fn locate_error(&self, cause: PlanError, token: &str, asked: &PlanFile) -> PlanError;
+
     /// The version that the program reports, if any. An error says that it is not installed.
     fn installed(&self) -> Result<Option<&str>, PlanError>;
 
@@ -74,6 +85,12 @@ pub trait ExternalProgram {
 
     /// Whether one crash in the first start may hit all nodes.
     fn can_crash_all_first_starts(&self) -> bool;
+
+    /// The fields of an event, if they are known before the run.
+    fn event_fields(&self, event: &str) -> Option<Vec<&str>>;
+
+    /// The findings that the user has accepted.
+    fn known_entries(&self) -> Vec<KnownEntry>;
 
     /// The faults that the file defines.
     fn custom_faults(&self) -> Vec<FaultKind>;

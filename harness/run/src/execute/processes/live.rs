@@ -14,11 +14,11 @@ use rashomon_live::{Config, LiveWorld, PodLease, Traps};
 use rashomon_plan::{Nemesis, Plan, SystemKind};
 use rashomon_results::RunFolder;
 
-use super::{FinishedRun, RunError, Settings, Source, Subject, execute};
+use super::follow::Follower;
 use crate::Host;
 use crate::budget::SHUTDOWN;
 use crate::custom::CustomTest;
-use crate::execute::follow::Follower;
+use crate::execute::{FinishedRun, RunError, Settings, Source, Subject, execute};
 use crate::interpreter::Shell;
 use crate::interpreter::shell::language::{Console, Language};
 use crate::progress::{Event, Logged, Observer};
@@ -84,11 +84,11 @@ pub(super) fn run(
             if let Host::Virtual(host) = &settings.host {
                 return host.start(plan);
             }
-            let (system, program) = match &plan.system.kind {
-                SystemKind::Reference(system) | SystemKind::ReferenceAsBlackBox(system) => {
-                    (Some(system), None)
-                }
-                SystemKind::Program { program, .. } => (None, Some(program)),
+            let program = plan.system.kind.shared_program();
+            let program = program.as_ref();
+            let system = match &plan.system.kind {
+                SystemKind::Reference(system) | SystemKind::ReferenceAsBlackBox(system) => Some(system),
+                SystemKind::Program { .. } => None,
                 SystemKind::Maelstrom | SystemKind::Service => unreachable!("these have worlds of their own"),
             };
             let parse_probe =
@@ -125,7 +125,7 @@ pub(super) fn run(
                 fabric: plan.fabric,
                 keep_packets: settings.keep_packets,
                 executable: settings.executable.clone(),
-                tracer: trace.tracer(system),
+                tracer: super::tracer::start(trace, system),
                 reference: system.copied().zip(roles),
                 ..config
             };

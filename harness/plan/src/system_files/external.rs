@@ -7,15 +7,30 @@ use rashomon_core::rpc::Body;
 use rashomon_core::{FaultKind, TestCommand, Value};
 use rashomon_results::{Note, NoteKind, UsedImage};
 use rashomon_system_file::{
-    ClientProtocol, CustomOperation, CustomWorkload, Domain, Durable, Program, ValueSize,
+    ClientProtocol, CustomOperation, CustomWorkload, Domain, Durable, KnownTable, Program, ValueSize,
 };
 use rashomon_workloads::{Field, Syntax};
 use serde_json::json;
 
-use super::{CustomWorkloadInfo, ExternalProgram, ValueCodec};
-use crate::{PlanError, values};
+use super::{defaults, values};
+use crate::{
+    CustomWorkloadInfo, ExternalProgram, Faults, KnownEntry, PlanError, PlanFile, System, ValueCodec,
+};
 
 impl ExternalProgram for Program {
+    fn complete_plan(
+        &self,
+        asked: PlanFile,
+        system: &System,
+        faults: &mut Faults,
+    ) -> Result<PlanFile, PlanError> {
+        defaults::complete(self, asked, system, faults)
+    }
+
+    fn locate_error(&self, cause: PlanError, token: &str, asked: &PlanFile) -> PlanError {
+        defaults::locate(self, cause, token, asked)
+    }
+
     fn installed(&self) -> Result<Option<&str>, PlanError> {
         Ok(Program::installed(self)?)
     }
@@ -108,6 +123,18 @@ impl ExternalProgram for Program {
 
     fn can_crash_all_first_starts(&self) -> bool {
         !self.has_start_order() && self.roles.iter().all(|role| role.first_start_faults)
+    }
+
+    fn event_fields(&self, event: &str) -> Option<Vec<&str>> {
+        Program::event_fields(self, event)
+    }
+
+    fn known_entries(&self) -> Vec<KnownEntry> {
+        let entry = |table| {
+            let KnownTable { anomalies, fault, target, role, during, log, reason, place } = table;
+            KnownEntry { anomalies, fault, target, role, during, log, reason, place }
+        };
+        self.known.iter().cloned().map(entry).collect()
     }
 
     fn custom_faults(&self) -> Vec<FaultKind> {

@@ -10,8 +10,8 @@ use rashomon_results::store::SystemCopy;
 use rashomon_results::{RunFolder, StoreError};
 use rashomon_system_file::Sources;
 
-use crate::registry::{read_program, split_variant};
-use crate::{Plan, PlanError, PlanFile};
+use crate::registry::split_variant;
+use crate::{Machine, Plan, PlanError, PlanFile};
 
 /// The file name of the plan that `shrink` writes. The folder of a run of that plan lies beside it.
 pub const SHRUNK_PLAN: &str = "shrunk-plan.json";
@@ -41,7 +41,7 @@ pub fn store(plan: &Plan, run: &RunFolder) -> Result<(), StoreError> {
 
 /// If `path` is the plan of a stored run, changes the file names in `plan` to files that exist on this
 /// machine: the originals, or else the run's copies. Returns notes for the user.
-pub fn locate(plan: &mut PlanFile, path: &Path) -> Result<Vec<String>, PlanError> {
+pub fn locate(plan: &mut PlanFile, path: &Path, machine: Machine) -> Result<Vec<String>, PlanError> {
     let wrong = |error: StoreError| PlanError::of_flags(error.to_string());
     let folder = path.parent().filter(|folder| *folder != Path::new("")).unwrap_or(Path::new("."));
     let runs = if path.ends_with(SHRUNK_PLAN) {
@@ -57,13 +57,18 @@ pub fn locate(plan: &mut PlanFile, path: &Path) -> Result<Vec<String>, PlanError
         if let Some(copy) =
             run.system().map_err(wrong)?.filter(|copy| plan.system.as_ref() == Some(&copy.argument))
         {
-            return locate_system(plan, run, &copy).map_err(wrong);
+            return locate_system(plan, run, &copy, machine).map_err(wrong);
         }
     }
     Ok(Vec::new())
 }
 
-fn locate_system(plan: &mut PlanFile, run: &RunFolder, copy: &SystemCopy) -> Result<Vec<String>, StoreError> {
+fn locate_system(
+    plan: &mut PlanFile,
+    run: &RunFolder,
+    copy: &SystemCopy,
+    machine: Machine,
+) -> Result<Vec<String>, StoreError> {
     let (named, variant) = split_variant(&copy.argument);
     let argument = |file: &Path| {
         file.display().to_string() + &variant.map(|name| format!(":{name}")).unwrap_or_default()
@@ -71,7 +76,7 @@ fn locate_system(plan: &mut PlanFile, run: &RunFolder, copy: &SystemCopy) -> Res
     let stored = copy.file(run);
     for file in [Path::new(named), &copy.original].into_iter().filter(|file| file.is_file()) {
         // An error in the file is reported when the plan is built.
-        let system = read_program(&argument(file), &plan.settings).ok();
+        let system = (machine.read_program)(&argument(file), &plan.settings).ok();
         if system.as_ref().is_some_and(|system| system.name != copy.name) {
             continue;
         }

@@ -15,7 +15,7 @@ fn values_per_reply(program: &Program, workload: &str) -> Option<ValuesPerReply>
 }
 
 /// Refuses a `value-size` that no workload of the program can use, or that is too large for one.
-pub(crate) fn check_value_size(program: &Program) -> Result<(), ProgramError> {
+pub(super) fn check_value_size(program: &Program) -> Result<(), ProgramError> {
     let Some((size, place)) = &program.value_size else { return Ok(()) };
     let refuse =
         |reason: String| Err(ProgramError { reason: format!("`value-size`: {reason}"), ..place.clone() });

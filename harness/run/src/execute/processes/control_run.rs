@@ -11,8 +11,8 @@ use rashomon_results::{Note, NoteKind, RunFolder, RunVerdict, ScheduleEntry, Sta
 use rashomon_verdict::trials::TrialSpan;
 use rashomon_verdict::{CONTROL_RUN, Facts};
 
-use super::Settings;
 use crate::budget::{final_waits, wrap_up};
+use crate::execute::Settings;
 use crate::progress::{Event, NoObserver, Observer, Phase};
 
 /// The time without a fault before the first trial that is repeated.
@@ -22,7 +22,7 @@ const LEAD_TIME: Duration = Duration::from_secs(1);
 ///
 /// The control run begins with the trial in which the first suspected cause occurred. The earlier trials have
 /// passed their recovery checks, and need not be repeated.
-pub(super) fn plan(
+pub(in crate::execute) fn plan(
     original: &Plan,
     verdict: &RunVerdict,
     trials: &[TrialSpan],
@@ -48,7 +48,7 @@ pub(super) fn plan(
 
 /// Executes a control run in the subfolder `control-run`, and returns its verdict. The facts of the
 /// `original` run get its name, or a note that says why it could not take place.
-pub(super) fn run(
+pub(in crate::execute) fn run(
     plan: &Plan,
     repeats: u8,
     original: &mut Facts,

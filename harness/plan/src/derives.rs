@@ -1,0 +1,6 @@
+//! The derive macros for flags and JSON Schemas. Without the feature `cli`, they generate nothing.
+
+#[cfg(not(feature = "cli"))]
+pub(crate) use rashomon_empty_derives::{Args, JsonSchema};
+#[cfg(feature = "cli")]
+pub(crate) use {clap::Args, schemars::JsonSchema};

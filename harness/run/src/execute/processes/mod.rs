@@ -1,0 +1,34 @@
+//! Runs against real processes: all of `execute` that needs the live world.
+
+mod assertions;
+mod clusters;
+pub(super) mod control_run;
+mod follow;
+mod live;
+mod live_world;
+mod log_matches;
+mod machine;
+mod maelstrom;
+mod tracer;
+
+use super::Subject;
+use crate::custom::CustomTest;
+pub use clusters::live;
+pub use live::shell;
+pub use machine::{LOCAL_MACHINE, read_program};
+pub use maelstrom::{MaelstromTest, maelstrom};
+
+impl Subject {
+    /// A workload that a system file defines.
+    fn custom(test: CustomTest) -> Subject {
+        Subject {
+            invariants: Vec::new(),
+            clients: test.clients(),
+            checkers: test.checkers(),
+            availability: None,
+            commands: Some(Box::new(test)),
+            repeats: 0,
+            shell: None,
+        }
+    }
+}
