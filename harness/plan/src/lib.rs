@@ -486,8 +486,7 @@ impl Plan {
             .map_err(|reason| wrong("\"nodes\"", reason))?;
         let (mixes, concurrency) = Mixes::new(&asked, &system, nodes, load.has_rate);
         check::concurrency(concurrency).map_err(|reason| wrong("\"concurrency\"", reason))?;
-        let machine = faults.machine;
-        let mut world = Capabilities::of(&system, faults.environment, machine, choice.fabric, choice.disk);
+        let mut world = choice.capabilities(&system, faults.environment);
         world.is_experiment = asked.measure.is_some_and(|measure| measure.experiment);
         let seed = Seed(asked.seed.unwrap_or(fresh_seed));
         if is_search && let Some(pool) = &mut faults.kinds {
@@ -520,7 +519,7 @@ impl Plan {
             seed,
             fabric: choice.fabric,
             disk: choice.disk.unwrap_or_default(),
-            machine,
+            machine: choice.machine,
             impossible_faults: choice.impossible(&system, nodes, &world),
             bugs: asked.bugs.clone(),
             behaviour: asked.behaviour.clone(),

@@ -1,4 +1,4 @@
-//! What a plan asks of its machine. The answers decide its fabric, its disk, and the faults it leaves out.
+//! What a plan checks on its machine. The results decide its fabric, its disk, and the faults that it omits.
 
 use std::collections::BTreeMap;
 
@@ -58,6 +58,7 @@ impl Default for Machine {
 /// The network backend and disk chosen for a plan, and the faults that it would have on a machine without
 /// limits.
 pub(super) struct Choice {
+    pub(super) machine: Machine,
     pub(super) fabric: FabricKind,
     /// The kind of disk, if the system is a program.
     pub(super) disk: Option<DiskKind>,
@@ -90,7 +91,12 @@ impl Choice {
             (None, None) => [&DEFAULT_KINDS[..], &system.extra_faults].concat(),
         };
         let disk = system.kind.is_program().then(|| asked.disk.unwrap_or_else(faults.machine.best_disk));
-        Choice { fabric, disk, tun_error, wanted }
+        Choice { machine: faults.machine, fabric, disk, tun_error, wanted }
+    }
+
+    /// The faults that a world with this fabric and this disk supports.
+    pub(super) fn capabilities(&self, system: &System, environment: Environment) -> Capabilities {
+        Capabilities::of(system, environment, self.machine, self.fabric, self.disk)
     }
 
     /// On ext4, leaves out the slow disk that usually precedes a power failure. Real syncs already take time,
