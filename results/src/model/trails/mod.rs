@@ -2,7 +2,7 @@
 //!
 //! An anomaly is noticed long after the mistake that caused it, and the trail leads from one to the other.
 //! Requests and answers belong to a trail through their operation. All other events are searched for
-//! [mentions]. No verdict depends on a trail, so a wrong match costs the reader only a row.
+//! mentions. No verdict depends on a trail, so a wrong match costs the reader only a row.
 
 mod mentions;
 
