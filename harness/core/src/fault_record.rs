@@ -157,11 +157,8 @@ impl FaultRecord {
         }
         // The fault is recorded before anything is done, so that it can be healed after a failure half-way.
         world.faults().add(id, disruption)?;
-        if matches!(
-            disruption.kind(),
-            FaultKind::Kill | FaultKind::PowerOff | FaultKind::Restart | FaultKind::Wipe
-        ) && disruption.nodes().len() > 1
-        {
+        let kind = disruption.kind();
+        if kind.kills_node() && !kind.damages_files() && disruption.nodes().len() > 1 {
             world.freeze_processes(disruption.nodes())?;
         }
         match disruption {

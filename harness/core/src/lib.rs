@@ -81,8 +81,8 @@ pub use excerpt::excerpt;
 pub use exit::{JobsDone, ProcessExit};
 pub use fault::{
     Cluster, Counter, Counts, DataLoss, Direction, Disruption, Downtime, Family, Fault, FaultKind, FaultName,
-    FaultSpec, HeldCall, Impact, Need, Reconfiguration, SearchGroup, Shape, Share, Target, ToleranceRule,
-    ToleranceSpec,
+    FaultSpec, HeldCall, Impact, Interruption, Need, Reconfiguration, SearchGroup, Shape, Share, Target,
+    ToleranceRule, ToleranceSpec,
 };
 pub use fault_record::{FaultActions, FaultRecord, Killed};
 pub use gate::Gate;

@@ -338,7 +338,7 @@ impl Executor {
 
     /// The nodes that the active faults stop or isolate. A custom fault may leave its node running.
     fn unavailable(&self) -> BTreeSet<NodeId> {
-        let builtin = self.active.iter().filter(|active| !matches!(active.kind, FaultKind::Custom(_)));
+        let builtin = self.active.iter().filter(|active| !active.kind.is_custom());
         builtin.flat_map(|active| active.hit.iter().copied()).collect()
     }
 
@@ -372,7 +372,7 @@ impl Executor {
             _ => [Target::Leader, Target::One].map(|target| fault.clone().at(target)),
         };
         let mut running = cluster.running.to_vec();
-        if kind == FaultKind::Wipe {
+        if kind.wipes_disk() {
             // The leader may be a fixed primary, which only a script may wipe.
             let wipeable = cluster.roles.wipeable();
             running.retain(|node| wipeable.contains(node));

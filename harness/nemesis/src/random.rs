@@ -417,17 +417,12 @@ pub fn up_to(longest: Duration, rng: &mut Rng) -> Duration {
     Duration::from_nanos(rng.random_range(0..=longest.as_nanos() as u64))
 }
 
-/// Retargets a node fault at the node whose probe triggered it.
+/// Retargets an outage at the node whose probe triggered it. Wipes and operational faults keep their target,
+/// since that node may not support them.
 fn at_source(fault: Fault) -> Fault {
-    let target = Target::Source;
-    match fault {
-        Fault::Isolate { direction, .. } => Fault::Isolate { target, direction },
-        Fault::Kill { .. } => Fault::Kill { target },
-        Fault::Pause { .. } => Fault::Pause { target },
-        Fault::Restart { .. } => Fault::Restart { target },
-        Fault::PowerOff { .. } => Fault::PowerOff { target },
-        other => other,
-    }
+    let kind = fault.kind();
+    let fits_any_node = !kind.wipes_disk() && !kind.is_operational();
+    if kind.is_outage() && fits_any_node { fault.at(Target::Source) } else { fault }
 }
 
 /// Removes the first entry that is due.

@@ -10,7 +10,7 @@
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::time::Duration;
 
-use rashomon_core::{Breakpoint, Cluster, DataLoss, Disruption, FaultId, NodeId, Rng, Time};
+use rashomon_core::{Breakpoint, Cluster, Disruption, FaultId, NodeId, Rng, Time};
 use rashomon_plan::{PlannedTime, RecordedFault, is_first_start};
 
 use super::names::Names;
@@ -69,8 +69,7 @@ impl RecordedFaults {
             if is_first_start(recorded.point.as_ref()) {
                 continue;
             }
-            let kind = recorded.disruption.kind();
-            if kind.spec().destroys == DataLoss::Everything || kind.damages_files() {
+            if recorded.disruption.kind().destroys_synced_data() {
                 recording.damaged.extend(recorded.disruption.nodes());
             }
             commands.extend([Action::Aim, Action::Inject].map(|action| (recorded.at.into(), id, action)));

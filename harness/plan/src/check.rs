@@ -180,7 +180,7 @@ pub(super) fn fault_fits(
 /// Why a target of the step at this position can never resolve to a node.
 fn unresolvable(target: &Target, system: &System, script: &Script, position: usize) -> Option<String> {
     let cuts = |(other, step): (usize, &ScriptStep)| {
-        other != position && matches!(step.fault, Some(Fault::Partition { .. } | Fault::Isolate { .. }))
+        other != position && step.fault.as_ref().is_some_and(|fault| fault.kind().cuts_links())
     };
     match target {
         Target::Leader | Target::Follower if system.leads.is_none() && !system.kind.is_black_box() => {
@@ -303,7 +303,7 @@ pub(super) fn is_promised(kind: FaultKind, system: &System, nodes: u16) -> Resul
     if let Some((_, reason)) = system.ruled_out.iter().find(|(other, _)| *other == RuledOut::Fault(kind)) {
         return Err(format!("{} does not promise to survive `{kind}`: {reason}", system.name));
     }
-    if kind.spec().destroys == DataLoss::Everything && !super::is_applicable(kind, system, nodes) {
+    if kind.wipes_disk() && !super::is_applicable(kind, system, nodes) {
         let hint =
             if system.kind.is_program() { " with this number of nodes; see `survives-wipes`" } else { "" };
         return Err(format!("no role of {} promises to survive a wipe{hint}", system.name));
@@ -325,28 +325,10 @@ fn survives_on_every_node(kind: FaultKind, system: &System) -> Result<(), String
 
 /// Checks that the nodes of a recorded fault exist: its run may have had more nodes.
 fn nodes_struck_exist(disruption: &Disruption, nodes: u16) -> Result<(), String> {
-    let named: Vec<NodeId> = match disruption {
-        Disruption::Links { links, .. } => {
-            let ends = links.iter().flat_map(|link| [link.from, link.to]);
-            ends.filter(|end| *end != NodeId::CLIENTS).collect()
-        }
-        Disruption::Membership { steps } => {
-            never_empty(steps)?;
-            steps.concat()
-        }
-        Disruption::Kill { .. }
-        | Disruption::PowerOff { .. }
-        | Disruption::Pause { .. }
-        | Disruption::Restart { .. }
-        | Disruption::SlowDisk { .. }
-        | Disruption::FullDisk { .. }
-        | Disruption::Operational { .. }
-        | Disruption::Preempt { .. }
-        | Disruption::SlowNode { .. }
-        | Disruption::Wipe { .. }
-        | Disruption::Clock { .. } => Vec::new(),
-    };
-    disruption.nodes().iter().chain(&named).try_for_each(|node| exists(*node, nodes))
+    if let Disruption::Membership { steps } = disruption {
+        never_empty(steps)?;
+    }
+    disruption.mentioned_nodes().into_iter().try_for_each(|node| exists(node, nodes))
 }
 
 /// Checks that this is a node of the cluster.

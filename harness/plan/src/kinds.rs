@@ -49,7 +49,7 @@ pub(crate) fn is_applicable(kind: FaultKind, system: &System, nodes: u16) -> boo
     nodes >= system.min_nodes(kind)
         && system.ruled_out.iter().all(|(other, _)| *other != RuledOut::Fault(kind))
         && (system.durable || !needs_disk && !loses_writes)
-        && (spec.destroys != DataLoss::Everything || has_wipeable_node())
+        && (!kind.wipes_disk() || has_wipeable_node())
         && (kind != FaultKind::Membership || system.membership)
 }
 
@@ -115,7 +115,7 @@ impl KindList {
     pub(super) fn restrict(&mut self, system: &System, nodes: u16, world: &Capabilities) {
         self.kinds.retain(|kind| {
             // Few programs survive a wipe without an operator.
-            let needs_operator = kind.spec().destroys == DataLoss::Everything && system.kind.is_program();
+            let needs_operator = kind.wipes_disk() && system.kind.is_program();
             !self.implied.contains(kind) || is_possible(*kind, system, nodes, world) && !needs_operator
         });
     }

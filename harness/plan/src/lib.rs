@@ -43,8 +43,8 @@ pub use random::{AdaptiveOptions, MaxDown, Pacing, Random, Timed};
 use rashomon_checkers::isolation::Level;
 use rashomon_core::generator::Mix;
 use rashomon_core::{
-    DiskKind, FabricKind, FaultKind, FoundIn, Map, NodeId, Roles, RuledOut, Scenario, Seed, Tolerance, Unit,
-    Value, unknown_of,
+    DiskKind, FabricKind, Family, FaultKind, FoundIn, Map, NodeId, Roles, RuledOut, Scenario, Seed,
+    Tolerance, Unit, Value, unknown_of,
 };
 use rashomon_results::UntestedFault;
 use rashomon_sim::Timing;
@@ -73,7 +73,7 @@ pub use machine::Machine;
 pub use measure::Measure;
 use mixes::AskedLoad;
 pub use mixes::{Mixes, RecordedMix};
-pub use points::{LONG_ROUND, is_first_start, is_removal, round_name, takes_crash_point};
+pub use points::{LONG_ROUND, is_first_start, is_removal, round_name};
 pub use schedule::Schedule;
 pub use system::{System, SystemKind};
 pub use timetable::{SLOW_BEFORE_POWER_OFF, Timetable};
@@ -578,7 +578,7 @@ impl Plan {
 
     /// Whether no fault pauses a node or changes its clock. Invariants about timing hold only then.
     pub fn has_timely_nodes(&self) -> bool {
-        !self.kinds().iter().any(|kind| matches!(kind, FaultKind::Pause | FaultKind::Clock))
+        !self.kinds().iter().any(|kind| kind.pauses() || kind.spec().family == Family::Clock)
     }
 
     /// The plan in the format of a plan file.

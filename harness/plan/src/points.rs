@@ -14,11 +14,6 @@ pub fn round_name(kind: FaultKind) -> String {
     format!("{kind} at messages")
 }
 
-/// Whether a kind of fault can wait for a crash point.
-pub fn takes_crash_point(kind: FaultKind) -> bool {
-    matches!(kind, FaultKind::Kill | FaultKind::PowerOff)
-}
-
 /// Whether an operation may destroy a copy of some data.
 pub fn is_removal(operation: &str) -> bool {
     matches!(operation.split(' ').next(), Some("truncate" | "rename" | "unlink"))
@@ -48,7 +43,7 @@ impl Nemesis {
         match self {
             Nemesis::Random(random) => {
                 random.adaptive().is_some_and(|options| options.crash_points)
-                    && random.kinds.iter().copied().any(takes_crash_point)
+                    && random.kinds.iter().copied().any(FaultKind::takes_crash_point)
             }
             _ => self.named_points().iter().any(|(.., point)| point.file().is_some()),
         }

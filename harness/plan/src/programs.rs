@@ -98,7 +98,7 @@ pub(super) fn find_system(
 pub(super) fn supports(kind: FaultKind, system: &System) -> Result<(), String> {
     let program = system.kind.external();
     if let Some(program) = program.filter(|program| program.refusals().is_some())
-        && !matches!(kind, FaultKind::Custom(_))
+        && !kind.is_custom()
     {
         // The capabilities of the world decide about all other built-in faults.
         let is_replaced = program.custom_faults().iter().any(|own| own.name() == kind.name());

@@ -38,7 +38,7 @@ pub(super) fn report(record: &mut Record, rules: &Rules) -> Vec<Problem> {
     for fault in record.coverage.values_mut().filter(|fault| fault.took_effect == 0) {
         // A custom fault that was injected without effect has a failing command, which more time would not
         // fix.
-        if matches!(fault.kind, FaultKind::Custom(_)) && fault.injected > 0 {
+        if fault.kind.is_custom() && fault.injected > 0 {
             continue;
         }
         fault.idle |= is_out_of_time || guarantees.is_selection && fault.injected > 0;
@@ -133,7 +133,7 @@ fn should_be_noticed(fault: &InjectedFault, record: &Record, rules: &Rules) -> b
         (Some(all), [service]) => all.nodes(service),
         _ => &[],
     };
-    let is_maintenance = fault.kind.is_rolling() || matches!(fault.kind, FaultKind::Custom(_));
+    let is_maintenance = fault.kind.is_rolling() || fault.kind.is_custom();
     let mut serving = replicas.iter().filter(|node| is_maintenance || !fault.nodes.contains(node));
     // Connections between the replicas do not show that anything else uses them.
     let outside = || {

@@ -101,9 +101,7 @@ impl Rules {
             is_program: system.kind.is_program(),
             is_durable: system.durable,
             may_restart: !plan.scenarios.is_empty()
-                || kinds
-                    .iter()
-                    .any(|kind| kind.ends_process() || kind.is_operational() && *kind != FaultKind::Preempt),
+                || kinds.iter().any(|kind| kind.ends_process() || kind.is_custom() || kind.is_connection()),
             has_one_server: plan.nodes == 1 || servers.map(|role| role.at_most).eq([1]),
             has_remote_nodes: plan.is_exclusive(),
             has_clients: plan.has_clients(),

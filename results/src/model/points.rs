@@ -162,3 +162,14 @@ impl From<PointCoverage> for Listing {
         Listing { seen, tried, faults, points }
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn every_fault_that_can_begin_at_a_point_is_counted() {
+        let kinds = FaultKind::builtin().filter(|kind| kind.takes_crash_point() || kind.is_connection());
+        assert_eq!(kinds.collect::<Vec<_>>(), Tries::KINDS);
+    }
+}

@@ -78,9 +78,7 @@ pub fn of_run(verdict: &RunVerdict, known: &[UntestedFault]) -> Vec<UntestedFaul
             _ if verdict.ended == Ended::Shell => "no request or message met it",
             (0, _) if verdict.ended == Ended::Budget => return UntestedFault::without_time(fault.kind),
             (0, _) => "never injected; try a longer --time-limit",
-            _ if matches!(fault.kind, FaultKind::Custom(_)) => {
-                "its `start` failed or did nothing; see nodes/*/commands.log"
-            }
+            _ if fault.kind.is_custom() => "its `start` failed or did nothing; see nodes/*/commands.log",
             (_, true) if fault.kind.is_connection() => {
                 "it needs TCP calls of nodes or client programs, and none came; it does not apply to UDP"
             }

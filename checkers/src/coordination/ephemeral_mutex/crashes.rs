@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use rashomon_core::{Downtime, FaultKind, History, NodeId, Op};
+use rashomon_core::{FaultKind, History, NodeId, Op};
 
 use crate::nemesis::actions;
 
@@ -33,7 +33,7 @@ impl Crashes {
             let active = active.entry((name, op.value.as_str())).or_default();
             if verb == "start" {
                 let nodes = if kind == Some(FaultKind::Membership) { None } else { Some(targets(op)?) };
-                let last = if kind.is_some_and(kills_at_once) {
+                let last = if kind.is_some_and(FaultKind::kills_node) {
                     end
                 } else {
                     active.push(crashes.len());
@@ -54,13 +54,6 @@ impl Crashes {
         let hits = |crash: &&Crash| crash.nodes.as_ref().is_none_or(|nodes| nodes.contains(&node));
         self.0.iter().filter(|crash| crash.last > since).find(hits).map(|crash| crash.first)
     }
-}
-
-/// Whether the processes have ended once the fault is injected. A program that is asked to stop, or that
-/// loses a child, may serve for a while longer.
-fn kills_at_once(kind: FaultKind) -> bool {
-    matches!(kind.spec().downtime, Downtime::UntilHealed | Downtime::Restart)
-        && !matches!(kind, FaultKind::Stop | FaultKind::KillChild)
 }
 
 /// The targets of a fault. In the format of histories, the value of its events begins with their names.

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use rashomon_core::{FabricKind, FaultKind, Need};
 use rashomon_plan::{Demands, Environment};
-use rashomon_system_file::Program;
+use rashomon_system_file::{Launch, Program};
 use serde_json::{Value, json};
 
 /// The user `nobody`.
@@ -108,7 +108,7 @@ pub(super) fn rules(kinds: &BTreeSet<FaultKind>) -> BTreeSet<Rule> {
                 ("apps", "deployments", ROLL),
                 ("", "pods/eviction", &["create"]),
             ],
-            FaultKind::Kill | FaultKind::Pause | FaultKind::Partition => {
+            _ if Launch::AGENT_FAULTS.contains(kind) => {
                 &[("", "pods/ephemeralcontainers", &["get", "patch"]), ("", "pods/exec", &["create", "get"])]
             }
             _ => &[],

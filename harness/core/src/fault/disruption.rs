@@ -5,11 +5,14 @@ use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
-use super::FaultKind;
+use super::{Fault, FaultKind, Reconfiguration, Target};
 use crate::switch::LinkRule;
 use crate::{Link, NodeId, Skew};
 
 /// A fault resolved to concrete nodes and links. Schedules store disruptions, and worlds apply them.
+///
+/// Every variant except `Links` and `Membership` targets a list of [nodes](Self::nodes). Code that needs only
+/// the targets does not list those variants.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(tag = "do", rename_all = "kebab-case", rename_all_fields = "kebab-case", deny_unknown_fields)]
 pub enum Disruption {
@@ -124,6 +127,28 @@ impl Disruption {
         }
     }
 
+    /// A fault that resolves to these nodes. `None` for links, which do not show the target of their fault.
+    pub fn to_fault(&self) -> Option<Fault> {
+        let target = Target::Nodes(self.nodes().to_vec());
+        Some(match self {
+            Disruption::Links { .. } => return None,
+            Disruption::Kill { .. } => Fault::Kill { target },
+            Disruption::PowerOff { .. } => Fault::PowerOff { target },
+            Disruption::Pause { .. } => Fault::Pause { target },
+            Disruption::Restart { .. } => Fault::Restart { target },
+            Disruption::SlowDisk { .. } => Fault::SlowDisk { target },
+            Disruption::FullDisk { .. } => Fault::FullDisk { target },
+            Disruption::SlowNode { factor, .. } => Fault::SlowNode { target, factor: *factor },
+            Disruption::Wipe { .. } => Fault::Wipe { target },
+            Disruption::Preempt { calls, .. } => Fault::Preempt { target, calls: calls.clone() },
+            Disruption::Operational { kind, .. } => Fault::operational(*kind, target),
+            Disruption::Clock { skew, .. } => Fault::Clock { target, skew: *skew },
+            Disruption::Membership { steps } => {
+                Fault::Membership { change: Reconfiguration::Members(steps.clone()) }
+            }
+        })
+    }
+
     /// The links on which no message arrives.
     pub fn cut_links(&self) -> &[Link] {
         match self {
@@ -146,19 +171,31 @@ impl Disruption {
                 links.sort_unstable();
             }
             Disruption::Membership { steps } => steps.iter_mut().for_each(rename_all),
-            Disruption::Kill { nodes }
-            | Disruption::PowerOff { nodes }
-            | Disruption::Pause { nodes }
-            | Disruption::Restart { nodes }
-            | Disruption::SlowDisk { nodes, .. }
-            | Disruption::FullDisk { nodes }
-            | Disruption::SlowNode { nodes, .. }
-            | Disruption::Wipe { nodes }
-            | Disruption::Preempt { nodes, .. }
-            | Disruption::Operational { nodes, .. }
-            | Disruption::Clock { nodes, .. } => rename_all(nodes),
+            on_nodes => on_nodes.nodes_mut().into_iter().for_each(rename_all),
         }
         renamed
+    }
+
+    /// The same disruption with other target nodes. Disruptions of links and of the membership stay the same.
+    pub fn with_nodes(&self, nodes: Vec<NodeId>) -> Disruption {
+        let mut changed = self.clone();
+        if let Some(own) = changed.nodes_mut() {
+            *own = nodes;
+        }
+        changed
+    }
+
+    /// Every node that the disruption mentions: its targets, the ends of its links, or its members. A node
+    /// may appear more than once.
+    pub fn mentioned_nodes(&self) -> Vec<NodeId> {
+        match self {
+            Disruption::Links { links, .. } => {
+                let ends = links.iter().flat_map(|link| [link.from, link.to]);
+                ends.filter(|end| *end != NodeId::CLIENTS).collect()
+            }
+            Disruption::Membership { steps } => steps.concat(),
+            on_nodes => on_nodes.nodes().to_vec(),
+        }
     }
 
     /// The target nodes; empty for links and membership.
@@ -176,6 +213,23 @@ impl Disruption {
             | Disruption::Preempt { nodes, .. }
             | Disruption::Operational { nodes, .. }
             | Disruption::Clock { nodes, .. } => nodes,
+        }
+    }
+
+    fn nodes_mut(&mut self) -> Option<&mut Vec<NodeId>> {
+        match self {
+            Disruption::Links { .. } | Disruption::Membership { .. } => None,
+            Disruption::Kill { nodes }
+            | Disruption::PowerOff { nodes }
+            | Disruption::Pause { nodes }
+            | Disruption::Restart { nodes }
+            | Disruption::SlowDisk { nodes, .. }
+            | Disruption::FullDisk { nodes }
+            | Disruption::SlowNode { nodes, .. }
+            | Disruption::Wipe { nodes }
+            | Disruption::Preempt { nodes, .. }
+            | Disruption::Operational { nodes, .. }
+            | Disruption::Clock { nodes, .. } => Some(nodes),
         }
     }
 }

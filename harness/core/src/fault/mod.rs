@@ -9,8 +9,9 @@ mod cluster;
 mod disruption;
 mod tolerance;
 mod impact;
+mod properties;
 mod spec;
-mod kind;
+mod name;
 mod target;
 mod resolve;
 
@@ -22,8 +23,9 @@ use crate::{NodeId, Skew};
 pub use cluster::Cluster;
 pub use disruption::Disruption;
 pub use impact::{Counter, Counts, HeldCall, Impact};
-pub use kind::{FaultKind, FaultName};
-pub use spec::{DataLoss, Downtime, Family, FaultSpec, Need, SearchGroup};
+pub use name::FaultName;
+pub use properties::{DataLoss, Downtime, Family, FaultSpec, Interruption, Need, SearchGroup};
+pub use spec::FaultKind;
 pub use target::{Shape, Share, Target};
 pub use tolerance::{ToleranceRule, ToleranceSpec};
 
@@ -334,7 +336,8 @@ fn two_seconds_ahead() -> Skew {
 }
 
 impl Fault {
-    /// The fault of an [operational](FaultKind::is_operational) kind.
+    /// The fault of an [operational](FaultKind::is_operational) kind. Any other kind stands for the custom
+    /// fault of the same name.
     pub fn operational(kind: FaultKind, target: Target) -> Fault {
         match kind {
             FaultKind::Stop => Fault::Stop { target },
@@ -348,7 +351,28 @@ impl Fault {
             FaultKind::Stall => Fault::Stall { target },
             FaultKind::Blackhole => Fault::Blackhole { target },
             FaultKind::Preempt => Fault::Preempt { target, calls: Vec::new() },
-            other => Fault::Custom { name: other.name().parse().expect("the name of a kind fits"), target },
+            FaultKind::Custom(_)
+            | FaultKind::Partition
+            | FaultKind::Isolate
+            | FaultKind::Delay
+            | FaultKind::Jitter
+            | FaultKind::Loss
+            | FaultKind::Duplicate
+            | FaultKind::Reorder
+            | FaultKind::Corrupt
+            | FaultKind::Bandwidth
+            | FaultKind::Kill
+            | FaultKind::PowerOff
+            | FaultKind::Pause
+            | FaultKind::Restart
+            | FaultKind::SlowDisk
+            | FaultKind::FullDisk
+            | FaultKind::Clock
+            | FaultKind::Membership
+            | FaultKind::SlowNode
+            | FaultKind::Wipe => {
+                Fault::Custom { name: kind.name().parse().expect("the name of a kind fits"), target }
+            }
         }
     }
 

@@ -288,7 +288,7 @@ impl Target {
         let mut from = targets.clone();
         from.retain(|node| kind.is_rolling() || cluster.running.contains(node));
         let wipeable = cluster.roles.wipeable();
-        if !matches!(kind, FaultKind::Custom(_)) {
+        if !kind.is_custom() {
             targets = cluster.roles.fault_targets();
         }
         // No system survives damage to every copy.

@@ -1,129 +1,88 @@
-//! The properties of every kind of fault, in one table.
+//! Every kind of fault, and its properties in one table.
 //!
-//! Plans, nemeses, worlds, verdicts and reports read a [`FaultSpec`] instead of listing kinds themselves.
+//! Plans, nemeses, worlds, verdicts and reports ask for a [property](FaultSpec) instead of listing kinds
+//! themselves.
 
-use super::{Counter, FaultKind, ToleranceRule};
+use super::{
+    Counter, DataLoss, Downtime, Family, FaultName, FaultSpec, Interruption, Need, SearchGroup, ToleranceRule,
+};
 
-/// The properties of a kind of fault.
-#[derive(Clone, Copy, Debug)]
-pub struct FaultSpec {
-    /// The name of a built-in kind. See [`FaultKind::name`].
-    name: &'static str,
-    /// A one-line description.
-    pub summary: &'static str,
-    /// The part of a machine that the fault acts on.
-    pub family: Family,
-    /// The effect on the availability of a node.
-    pub downtime: Downtime,
-    /// The data on disk that the fault destroys.
-    pub destroys: DataLoss,
-    /// The capability that a world needs to inject the fault.
-    pub needs: Need,
-    /// The smallest cluster in which the fault can reveal a bug.
-    pub min_nodes: u16,
-    /// Whether the fault exists only for external programs, as `stop`, `bit-flip` and `reset` do. `--nemesis
-    /// all` leaves these *operational* faults out.
-    pub is_operational: bool,
-    /// The group of similar faults from which a search may choose this kind. `None` if a search uses the kind
-    /// only when the user asks for it.
-    pub group: Option<SearchGroup>,
-    /// The fault took effect if one of these counters is above zero.
-    pub evidence: &'static [Counter],
-    /// Why a correctly injected fault can have no effect on a program. `None` if it must take effect.
-    pub idle_reason: Option<&'static str>,
-    /// The rules that may tolerate a failure because of this fault, in the order that a verdict tries them.
-    pub tolerances: &'static [ToleranceRule],
+/// Defines the enum together with its list, so that the list cannot miss a kind.
+macro_rules! fault_kinds {
+    ($($(#[$doc:meta])* $kind:ident,)*) => {
+        /// A kind of fault. [`FaultKind::spec`] has its properties.
+        #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+        pub enum FaultKind {
+            $($(#[$doc])* $kind,)*
+            /// A fault that a system file defines by commands.
+            Custom(FaultName),
+        }
+
+        const BUILTIN: &[FaultKind] = &[$(FaultKind::$kind),*];
+    };
 }
 
-/// The part of a machine that a fault acts on.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Family {
-    /// Network links.
-    Link,
-    /// Processes.
-    Process,
-    /// Disks and files.
-    Disk,
-    /// Clocks.
-    Clock,
-}
-
-/// The effect of a fault on the availability of a node.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Downtime {
-    /// The node keeps working.
-    None,
-    /// The process survives, but other nodes may be unable to reach it.
-    Unreachable,
-    /// The process ends, and starts again when the fault is healed.
-    UntilHealed,
-    /// The process ends and starts again at once.
-    Restart,
-    /// The processes restart one after the other.
-    Rolling,
-    /// Writes or syncs fail. Many programs then stop serving until an operator restarts them.
-    DiskError,
-}
-
-/// The data on disk that a fault destroys.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum DataLoss {
-    /// No data.
-    None,
-    /// Data that was not synced.
-    Unsynced,
-    /// A part of one file, even if it was synced.
-    PartOfFile,
-    /// The whole disk.
-    Everything,
-}
-
-/// A capability that a world needs to inject a fault.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Need {
-    /// Processes, which every world controls.
-    Processes,
-    /// The links that the fault targets.
-    Links,
-    /// The links between nodes, and also those of clients.
-    AllLinks,
-    /// A disk that can lose unsynced data.
-    Power,
-    /// A disk of limited size.
-    Space,
-    /// Calls of `fsync`.
-    Syncs,
-    /// Wall clocks.
-    Clocks,
-    /// Single threads, which ptrace can stop.
-    Threads,
-}
-
-/// A group of similar faults. Each run of a search chooses at most one kind from each group.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub enum SearchGroup {
-    /// `partition`.
+fault_kinds! {
+    /// Some links between nodes carry nothing. Clients still reach every node.
     Partition,
-    /// `kill`.
+    /// Some nodes are cut off from the other nodes and from clients.
+    Isolate,
+    /// Messages take longer.
+    Delay,
+    /// Messages take longer by amounts that vary.
+    Jitter,
+    /// Some messages are dropped.
+    Loss,
+    /// Some messages arrive twice.
+    Duplicate,
+    /// Some messages are overtaken by later ones.
+    Reorder,
+    /// Some messages arrive damaged.
+    Corrupt,
+    /// Links have limited bandwidth.
+    Bandwidth,
+    /// A process is killed, and stays down until healed.
     Kill,
-    /// `pause`.
+    /// The power fails: like a kill, and unsynced data is lost or torn.
+    PowerOff,
+    /// A process is suspended, and later resumes with its state intact.
     Pause,
-    /// `power-off`.
-    Power,
-    /// `clock`.
+    /// A process is killed and started again at once.
+    Restart,
+    /// A disk takes long to sync.
+    SlowDisk,
+    /// A disk has no space left.
+    FullDisk,
+    /// A clock is wrong.
     Clock,
-    /// Faults of single messages.
-    Messages,
-    /// Faults that leave a node running, but slow or broken.
-    Degradation,
-    /// Routine work of an operator.
-    Maintenance,
-    /// Faults of single connections.
-    Connection,
-    /// `kill-child`.
-    Child,
-    /// `preempt`.
-    Threads,
+    /// Nodes leave the cluster and come back.
+    Membership,
+    /// A node is a straggler: it stays up, but its work and its messages take longer.
+    SlowNode,
+    /// A process is killed, and comes back with an empty disk.
+    Wipe,
+    /// A program is asked to stop, and killed if it does not. It stays down until healed.
+    Stop,
+    /// Programs restart one at a time, each after the previous program is ready.
+    RollingRestart,
+    /// A rolling restart into another variant of the system file.
+    RollingUpgrade,
+    /// A program is killed, and comes back with flipped bits in a data file.
+    BitFlip,
+    /// A program is killed, and restarts with a truncated data file.
+    Truncate,
+    /// The syncs of a program fail.
+    FsyncError,
+    /// One process of a program is killed, as by the OOM killer.
+    KillChild,
+    /// Both ends of one TCP connection get a reset instead of a message.
+    Reset,
+    /// The data of one TCP connection is held back until the fault is healed. Other connections keep working.
+    Stall,
+    /// One TCP connection drops all packets from now on, and neither end is notified. New connections work.
+    Blackhole,
+    /// Single threads of a program are held before system calls, while its other threads go on.
+    Preempt,
 }
 
 const MESSAGES: FaultSpec = FaultSpec {
@@ -131,10 +90,15 @@ const MESSAGES: FaultSpec = FaultSpec {
     summary: "",
     family: Family::Link,
     downtime: Downtime::None,
+    interruption: Interruption::None,
     destroys: DataLoss::None,
     needs: Need::Links,
     min_nodes: 2,
     is_operational: false,
+    is_action: false,
+    is_instant: false,
+    is_extra: false,
+    takes_crash_point: false,
     group: Some(SearchGroup::Messages),
     evidence: &[Counter::Messages],
     // A fault that changes only some messages may have missed them all by chance.
@@ -142,41 +106,43 @@ const MESSAGES: FaultSpec = FaultSpec {
     tolerances: &[],
 };
 const EVERY_MESSAGE: FaultSpec = FaultSpec { idle_reason: Some("no message used its links"), ..MESSAGES };
-const KILL: FaultSpec = FaultSpec {
+const NODE: FaultSpec = FaultSpec {
     family: Family::Process,
-    downtime: Downtime::UntilHealed,
     needs: Need::Processes,
     min_nodes: 1,
-    group: Some(SearchGroup::Kill),
+    group: None,
     evidence: &[Counter::Processes],
     idle_reason: Some("no request or message needed its nodes"),
     ..MESSAGES
 };
+const KILL: FaultSpec =
+    FaultSpec { downtime: Downtime::UntilHealed, interruption: Interruption::KillAll, ..NODE };
 const SYNCS: FaultSpec = FaultSpec {
     family: Family::Disk,
-    downtime: Downtime::None,
     needs: Need::Syncs,
     group: Some(SearchGroup::Degradation),
     evidence: &[Counter::SlowSyncs],
     idle_reason: Some("its nodes synced nothing"),
-    ..KILL
+    ..NODE
 };
+const PROGRAM: FaultSpec = FaultSpec { is_operational: true, idle_reason: None, ..NODE };
 const STOP: FaultSpec = FaultSpec {
-    is_operational: true,
+    downtime: Downtime::UntilHealed,
+    interruption: Interruption::Stop,
     group: Some(SearchGroup::Maintenance),
     evidence: &[Counter::Stops],
-    idle_reason: None,
     tolerances: &[ToleranceRule::AskedToStop],
-    ..KILL
+    ..PROGRAM
 };
 const DAMAGE: FaultSpec = FaultSpec {
     family: Family::Disk,
     downtime: Downtime::Restart,
+    interruption: Interruption::KillAll,
     destroys: DataLoss::PartOfFile,
-    group: None,
+    is_instant: true,
     evidence: &[Counter::DamagedFiles],
     tolerances: &[ToleranceRule::RefusedDamagedFile, ToleranceRule::DamagedFile],
-    ..STOP
+    ..PROGRAM
 };
 const CONNECTION: FaultSpec = FaultSpec {
     is_operational: true,
@@ -233,14 +199,19 @@ impl FaultKind {
                 summary: "let links carry few bytes per second: messages wait, or are dropped",
                 ..MESSAGES
             },
-            FaultKind::Kill => {
-                FaultSpec { name: "kill", summary: "SIGKILL processes, start them again later", ..KILL }
-            }
+            FaultKind::Kill => FaultSpec {
+                name: "kill",
+                summary: "SIGKILL processes, start them again later",
+                takes_crash_point: true,
+                group: Some(SearchGroup::Kill),
+                ..KILL
+            },
             FaultKind::PowerOff => FaultSpec {
                 name: "power-off",
                 summary: "kill processes and lose or tear what they had not synced",
                 destroys: DataLoss::Unsynced,
                 needs: Need::Power,
+                takes_crash_point: true,
                 group: Some(SearchGroup::Power),
                 ..KILL
             },
@@ -248,13 +219,15 @@ impl FaultKind {
                 name: "pause",
                 summary: "SIGSTOP processes, SIGCONT them later",
                 downtime: Downtime::Unreachable,
+                interruption: Interruption::Pause,
                 group: Some(SearchGroup::Pause),
-                ..KILL
+                ..NODE
             },
             FaultKind::Restart => FaultSpec {
                 name: "restart",
                 summary: "SIGKILL processes and start them again at once",
                 downtime: Downtime::Restart,
+                is_instant: true,
                 group: Some(SearchGroup::Maintenance),
                 ..KILL
             },
@@ -266,6 +239,7 @@ impl FaultKind {
                 summary: "leave no space on disks of programs",
                 downtime: Downtime::DiskError,
                 needs: Need::Space,
+                is_extra: true,
                 evidence: &[Counter::FullDisks],
                 idle_reason: Some("its nodes needed no more space"),
                 tolerances: &[ToleranceRule::FullDisk],
@@ -275,29 +249,30 @@ impl FaultKind {
                 name: "clock",
                 summary: "set clocks of nodes wrong, or let them run fast or slow",
                 family: Family::Clock,
-                downtime: Downtime::None,
                 needs: Need::Clocks,
                 group: Some(SearchGroup::Clock),
                 evidence: &[Counter::Clocks],
                 idle_reason: Some("its nodes were not seen to read the wall clock"),
                 tolerances: &[ToleranceRule::ClockSetBack],
-                ..KILL
+                ..NODE
             },
             FaultKind::Membership => FaultSpec {
                 name: "membership",
                 summary: "have nodes leave the cluster, join it again, replace each other",
-                downtime: Downtime::None,
                 min_nodes: 3,
-                is_operational: false,
+                is_action: true,
+                group: Some(SearchGroup::Maintenance),
                 evidence: &[Counter::Changes],
+                idle_reason: None,
                 tolerances: &[ToleranceRule::LeftCluster],
-                ..STOP
+                ..NODE
             },
             FaultKind::SlowNode => FaultSpec {
                 name: "slow-node",
                 summary: "make a node a straggler: its work takes several times as long",
                 family: Family::Process,
                 needs: Need::Processes,
+                is_extra: true,
                 group: Some(SearchGroup::Degradation),
                 evidence: &[Counter::Messages, Counter::Processes],
                 ..EVERY_MESSAGE
@@ -307,7 +282,7 @@ impl FaultKind {
                 summary: "kill processes, start them again later with empty disks",
                 family: Family::Disk,
                 destroys: DataLoss::Everything,
-                group: None,
+                is_extra: true,
                 ..KILL
             },
             FaultKind::Stop => FaultSpec {
@@ -325,6 +300,7 @@ impl FaultKind {
                 name: "rolling-upgrade",
                 summary: "restart programs in turn as the variant in `upgrade-to`",
                 downtime: Downtime::Rolling,
+                is_action: true,
                 ..STOP
             },
             FaultKind::BitFlip => FaultSpec {
@@ -351,15 +327,18 @@ impl FaultKind {
                 name: "kill-child",
                 summary: "SIGKILL one process of a program, as the OOM killer does",
                 downtime: Downtime::Restart,
+                interruption: Interruption::KillOne,
+                is_instant: true,
                 group: Some(SearchGroup::Child),
                 evidence: &[Counter::Children],
                 idle_reason: Some("its nodes had no process left"),
                 tolerances: &[ToleranceRule::ChildKilled],
-                ..STOP
+                ..PROGRAM
             },
             FaultKind::Reset => FaultSpec {
                 name: "reset",
                 summary: "reset one TCP connection before or after a reply arrives",
+                is_instant: true,
                 ..CONNECTION
             },
             FaultKind::Stall => FaultSpec {
@@ -370,26 +349,25 @@ impl FaultKind {
             FaultKind::Blackhole => FaultSpec {
                 name: "blackhole",
                 summary: "silence one TCP connection for good; new ones work",
+                is_instant: true,
                 ..CONNECTION
             },
             FaultKind::Preempt => FaultSpec {
                 name: "preempt",
                 summary: "hold single threads of programs for up to 200 ms before system calls",
-                downtime: Downtime::None,
                 needs: Need::Threads,
                 group: Some(SearchGroup::Threads),
                 evidence: &[Counter::HeldCalls],
-                tolerances: &[],
-                ..STOP
+                ..PROGRAM
             },
             FaultKind::Custom(_) => FaultSpec {
                 name: "custom",
                 summary: "run commands of the system file",
                 downtime: Downtime::Unreachable,
-                group: None,
+                is_action: true,
                 evidence: &[Counter::Commands],
                 tolerances: &[ToleranceRule::FailedHeal],
-                ..STOP
+                ..PROGRAM
             },
         }
     }
@@ -399,59 +377,19 @@ impl FaultKind {
         if let FaultKind::Custom(name) = self { name.as_str() } else { self.spec().name }
     }
 
-    /// See [`FaultSpec::is_operational`].
-    pub fn is_operational(self) -> bool {
-        self.spec().is_operational
+    /// Every kind that is not custom.
+    pub fn builtin() -> impl Iterator<Item = FaultKind> {
+        BUILTIN.iter().copied()
     }
 
-    /// Whether the fault is an operator's action that the system defines: a custom fault, a change of
-    /// membership or an upgrade.
-    pub fn is_action(self) -> bool {
-        matches!(self, FaultKind::Custom(_) | FaultKind::Membership | FaultKind::RollingUpgrade)
+    /// The names of the built-in kinds.
+    pub fn builtin_names<'a>() -> impl Iterator<Item = &'a str> {
+        BUILTIN.iter().map(FaultKind::name)
     }
 
-    /// Whether the fault acts on network links.
-    pub fn is_link(self) -> bool {
-        self.spec().family == Family::Link
-    }
-
-    /// Whether the fault hits one TCP connection.
-    pub fn is_connection(self) -> bool {
-        self.spec().group == Some(SearchGroup::Connection)
-    }
-
-    /// Whether the fault changes single messages instead of cutting links.
-    pub fn changes_messages(self) -> bool {
-        self.spec().group == Some(SearchGroup::Messages)
-    }
-
-    /// Whether the fault restarts one node after the other.
-    pub fn is_rolling(self) -> bool {
-        self.spec().downtime == Downtime::Rolling
-    }
-
-    /// Whether the fault damages synced data in a file.
-    pub fn damages_files(self) -> bool {
-        self.spec().destroys == DataLoss::PartOfFile
-    }
-
-    /// Whether writes or syncs fail.
-    pub fn is_disk_error(self) -> bool {
-        self.spec().downtime == Downtime::DiskError
-    }
-
-    /// Whether a node may lose its memory.
-    pub fn ends_process(self) -> bool {
-        !matches!(self.spec().downtime, Downtime::None | Downtime::Unreachable)
-    }
-
-    /// Whether the fault ends processes at once, and they are expected to start again without a repair.
-    pub fn is_crash(self) -> bool {
-        matches!(self.spec().downtime, Downtime::UntilHealed | Downtime::Restart) && !self.damages_files()
-    }
-
-    /// Whether the other nodes have to continue without the target nodes.
-    pub fn is_outage(self) -> bool {
-        self.is_crash() || self.spec().downtime == Downtime::Unreachable
+    /// The kinds that `--nemesis all` selects: all built-in kinds except the
+    /// [operational](Self::is_operational) kinds.
+    pub fn general() -> impl Iterator<Item = FaultKind> {
+        FaultKind::builtin().filter(|kind| !kind.is_operational())
     }
 }

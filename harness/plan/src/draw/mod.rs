@@ -35,9 +35,7 @@ pub fn draw(seed: u64, system: &System, time_limit: Option<Duration>) -> PlanFil
     let profile = Profile::of(seed);
     let nodes = nodes(system, &mut rng);
     let mut kinds: Vec<FaultKind> = FaultKind::general()
-        // Only the disk of a program can be full. Slow nodes and wipes are used only if the system lists them
-        // in `extra_faults`.
-        .filter(|kind| !matches!(kind, FaultKind::FullDisk | FaultKind::SlowNode | FaultKind::Wipe))
+        .filter(|kind| !kind.spec().is_extra)
         .chain(system.extra_faults.iter().copied())
         .filter(|kind| is_applicable(*kind, system, nodes))
         .collect();

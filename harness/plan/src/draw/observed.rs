@@ -101,7 +101,8 @@ pub(crate) fn draw_kinds(seed: Seed, system: &System, mut pool: Vec<FaultKind>) 
         };
         // Clock faults are chosen less often, because a failed recovery after one costs a control run to find
         // its cause.
-        if is_required || rng.random_ratio(if kind == FaultKind::Clock { 1 } else { 2 }, 3) {
+        let thirds = if kind.spec().group == Some(SearchGroup::Clock) { 1 } else { 2 };
+        if is_required || rng.random_ratio(thirds, 3) {
             kinds.push(kind);
         } else {
             spare.push(kind);

@@ -8,7 +8,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::atomic::AtomicBool;
 use std::time::Instant;
 
-use rashomon_core::{FaultKind, Validity};
+use rashomon_core::Validity;
 use rashomon_plan::Plan;
 use rashomon_plan::draw::describe;
 use rashomon_results::{Case, Coverage, Note, NoteKind, RunInfo, RunVerdict, Shard, Status, Suite};
@@ -39,7 +39,7 @@ pub fn swept_case(plan: &Plan, verdict: &RunVerdict) -> Case {
 /// Whether a run would be valid if all of its faults had taken effect.
 fn lacks_only_effects(verdict: &RunVerdict) -> bool {
     // A custom fault without effect has a failing command, which is not a matter of chance.
-    let faults = verdict.coverage.iter().filter(|fault| !matches!(fault.kind, FaultKind::Custom(_)));
+    let faults = verdict.coverage.iter().filter(|fault| !fault.kind.is_custom());
     let missed: Vec<_> = faults.map(Coverage::no_effect).collect();
     verdict.problems.iter().all(|problem| missed.contains(problem))
         && verdict.checkers.iter().all(|checker| checker.valid == Validity::Valid)

@@ -69,6 +69,8 @@ impl BackendCapabilities {
 }
 
 impl Launch {
+    /// The built-in faults that an agent injects, on a host or in a pod.
+    pub const AGENT_FAULTS: [FaultKind; 3] = [FaultKind::Kill, FaultKind::Pause, FaultKind::Partition];
     /// The built-in faults of pods.
     pub const POD_FAULTS: [FaultKind; 5] =
         [FaultKind::Kill, FaultKind::Pause, FaultKind::Partition, FaultKind::Stop, FaultKind::RollingRestart];
@@ -119,7 +121,7 @@ impl Launch {
     pub(crate) fn remote_faults(&self) -> &'static [FaultKind] {
         match self {
             Launch::Pods(_) => &Launch::POD_FAULTS,
-            Launch::Hosts(_, Some(_)) => &[FaultKind::Kill, FaultKind::Pause, FaultKind::Partition],
+            Launch::Hosts(_, Some(_)) => &Launch::AGENT_FAULTS,
             Launch::Hosts(_, None) | Launch::Command(_) | Launch::Image(..) => &[],
         }
     }

@@ -143,16 +143,8 @@ pub fn spans(entries: &[ScheduleEntry], known: impl IntoIterator<Item = NodeId>)
 
 /// Every node that the schedule mentions.
 fn all_nodes(entries: &[ScheduleEntry]) -> BTreeSet<NodeId> {
-    let mut nodes = BTreeSet::new();
-    for disruption in entries.iter().filter_map(|entry| entry.disruption.as_ref()) {
-        nodes.extend(disruption.nodes());
-        if let Disruption::Links { links, .. } = disruption {
-            nodes.extend(links.iter().flat_map(|link| [link.from, link.to]));
-        }
-        if let Disruption::Membership { steps } = disruption {
-            nodes.extend(steps.iter().flatten());
-        }
-    }
+    let disruptions = entries.iter().filter_map(|entry| entry.disruption.as_ref());
+    let mut nodes: BTreeSet<NodeId> = disruptions.flat_map(Disruption::mentioned_nodes).collect();
     nodes.remove(&NodeId::CLIENTS);
     nodes
 }
@@ -181,17 +173,7 @@ fn targets(disruption: &Disruption, nodes: &BTreeSet<NodeId>) -> Vec<NodeId> {
             let leaves = |node: &&NodeId| steps.iter().any(|members| !members.contains(node));
             nodes.iter().filter(leaves).copied().collect()
         }
-        Disruption::Kill { .. }
-        | Disruption::PowerOff { .. }
-        | Disruption::Pause { .. }
-        | Disruption::Restart { .. }
-        | Disruption::SlowDisk { .. }
-        | Disruption::SlowNode { .. }
-        | Disruption::Wipe { .. }
-        | Disruption::Preempt { .. }
-        | Disruption::Operational { .. }
-        | Disruption::FullDisk { .. }
-        | Disruption::Clock { .. } => disruption.nodes().to_vec(),
+        on_nodes => on_nodes.nodes().to_vec(),
     }
 }
 

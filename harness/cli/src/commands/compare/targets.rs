@@ -74,7 +74,7 @@ fn default(kind: FaultKind, plan: &Plan, plans: &[Plan]) -> String {
     let all_may_lead = plans.iter().all(may_lead);
     let keyword = if kind.is_rolling() {
         "all"
-    } else if kind == FaultKind::Wipe {
+    } else if kind.wipes_disk() {
         // Roles that keep the data come last.
         let roles = &plan.system.roles;
         let wipeable = roles.iter().rfind(|role| role.survives_wipes != Wipes::UpTo(0));

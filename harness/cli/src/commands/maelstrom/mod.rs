@@ -226,11 +226,11 @@ fn faults(text: &str, nodes: usize) -> Result<Vec<FaultKind>, String> {
     kinds.retain(|kind| !(kind.is_operational() && list.implied.contains(kind)));
     for kind in &kinds {
         let reason = match kind {
-            kind if kind.spec().family == Family::Disk || kind.spec().needs == Need::Power => {
+            kind if kind.spec().family == Family::Disk || kind.needs_own_disk() => {
                 "the harness does not control the disk of the program"
             }
             FaultKind::SlowNode => "the harness does not control the speed of the program",
-            FaultKind::Clock => "the program uses the clock of this machine",
+            kind if kind.spec().needs == Need::Clocks => "the program uses the clock of this machine",
             FaultKind::Membership => "the protocol has no request that changes the members of a cluster",
             kind if kind.is_operational() => "it needs a program with a system file",
             kind if nodes < kind.spec().min_nodes.into() => "it needs at least two nodes",

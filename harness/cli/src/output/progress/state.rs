@@ -251,7 +251,7 @@ impl Run {
         let faults = || self.faults_of(node.id);
         if !node.is_running {
             let is_killed = faults().any(|fault| fault.kind.is_crash());
-            let is_paused = faults().any(|fault| fault.kind == FaultKind::Pause);
+            let is_paused = faults().any(|fault| fault.kind.pauses());
             return if is_paused && !is_killed { Mark::Paused } else { Mark::Down };
         }
         if faults().any(|fault| fault.cuts_links) {
@@ -349,7 +349,7 @@ impl Run {
         let kind = disruption.kind();
         let nodes = hit_nodes(disruption, &self.nodes);
         // The node may be back before the next report of the states.
-        if kind.is_crash() && kind != FaultKind::KillChild || kind == FaultKind::Pause {
+        if kind.is_crash() && !kind.kills_one_process() || kind.pauses() {
             for node in self.nodes.iter_mut().filter(|node| nodes.contains(&node.id)) {
                 node.is_running = false;
             }

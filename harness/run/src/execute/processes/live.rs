@@ -159,9 +159,9 @@ fn needs_own_disk(plan: &Plan, kinds: &BTreeSet<FaultKind>) -> bool {
     let prefers_fuse = plan.disk != DiskKind::Ext4 && acts_on_syncs(plan, kinds);
     plan.nemesis.has_crash_points()
         || (has_images || prefers_fuse) && rashomon_live::check_disk(plan.disk).is_ok()
-        || kinds.iter().copied().map(FaultKind::spec).any(|spec| {
-            matches!(spec.needs, Need::Power | Need::Space)
-                || spec.destroys == DataLoss::Unsynced && rashomon_live::check_disk(plan.disk).is_ok()
+        || kinds.iter().any(|kind| {
+            kind.needs_own_disk()
+                || kind.spec().destroys == DataLoss::Unsynced && rashomon_live::check_disk(plan.disk).is_ok()
         })
 }
 
@@ -190,9 +190,10 @@ fn acts_on_syncs(plan: &Plan, kinds: &BTreeSet<FaultKind>) -> bool {
 fn traps(plan: &Plan, kinds: &BTreeSet<FaultKind>, disk: Option<DiskKind>) -> Traps {
     let counts_syncs = plan.measure.is_some_and(|measure| measure.steady.is_some());
     let is_fuse = disk.is_some_and(|disk| disk != DiskKind::Ext4);
+    let needs = |need| kinds.iter().any(|kind| kind.spec().needs == need);
     Traps {
-        syncs: acts_on_syncs(plan, kinds) || counts_syncs || is_fuse && kinds.contains(&FaultKind::PowerOff),
-        clocks: kinds.contains(&FaultKind::Clock),
+        syncs: acts_on_syncs(plan, kinds) || counts_syncs || is_fuse && needs(Need::Power),
+        clocks: needs(Need::Clocks),
     }
 }
 

@@ -78,8 +78,8 @@ impl Interpreter<'_> {
 
     /// A note if an experiment has gone beyond what the system promises.
     fn beyond_promises(&self) -> Option<Note> {
-        let has_wiped_too_many =
-            self.plan.kinds().contains(&FaultKind::Wipe) && self.faults.roles.has_too_many_losses();
+        let has_wiped_too_many = self.plan.kinds().into_iter().any(FaultKind::wipes_disk)
+            && self.faults.roles.has_too_many_losses();
         let too_many =
             || format!("{} does not promise to survive a wipe of these nodes", self.plan.system.name);
         if let Some(reason) = self.plan.unpromised_fault().or_else(|| has_wiped_too_many.then(too_many)) {

@@ -2,7 +2,7 @@
 
 use rashomon_core::{Breakpoint, Disruption, MessagePoint, NodeId, Point, Time, World};
 use rashomon_nemesis::{FaultCommand, Observation};
-use rashomon_plan::{Plan, takes_crash_point};
+use rashomon_plan::Plan;
 use rashomon_results::{Note, NoteKind, Tries};
 use rashomon_verdict::Record;
 
@@ -61,7 +61,7 @@ impl Faults {
                 self.active.get(id).map(Disruption::kind)
             }
         };
-        if kind.is_none_or(|kind| takes_crash_point(kind) || kind.is_connection()) {
+        if kind.is_none_or(|kind| kind.takes_crash_point() || kind.is_connection()) {
             Ok(())
         } else {
             self.breakpoints.replace(Vec::new(), world)

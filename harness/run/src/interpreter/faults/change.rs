@@ -12,7 +12,7 @@ use rashomon_plan::MaxDown;
 use rashomon_results::{Coverage, ScheduleEntry, ScheduleEvent};
 use rashomon_verdict::Record;
 
-use super::{Faults, is_instant, is_mild};
+use super::{Faults, is_mild};
 use crate::interpreter::record::reporter::Reporter;
 use crate::interpreter::{Fallible, Sink};
 use crate::progress::Event;
@@ -56,7 +56,8 @@ impl Faults {
             order;
         self.last_id = self.last_id.max(Some(id));
         // Healing a reset or a blackhole changes nothing, since the connection stays broken.
-        if !self.active.get(&id).is_some_and(|fault| fault.kind().is_connection() && is_instant(fault)) {
+        let kind = self.active.get(&id).map(Disruption::kind);
+        if !kind.is_some_and(|kind| kind.is_connection() && kind.is_instant()) {
             self.changed = world.now();
         }
         match order {
@@ -164,7 +165,7 @@ impl Faults {
             fault.has_failed_heal = impact.counts.get(Counter::FailedHeals) > 0;
             fault.took_effect = impact.took_effect || disruption.kind() == FaultKind::Membership;
         }
-        if !is_instant(disruption) {
+        if !disruption.kind().is_instant() {
             self.disturb(now.max(self.last_arrival));
         }
         if let Disruption::Membership { .. } = disruption {
@@ -190,7 +191,7 @@ impl Faults {
 fn restarts(disruption: &Disruption, impact: &Impact) -> u64 {
     match disruption.kind().spec().downtime {
         // If killing a child ends the whole node, that restart is counted when the exit is handled.
-        _ if disruption.kind() == FaultKind::KillChild => 0,
+        _ if disruption.kind().kills_one_process() => 0,
         Downtime::UntilHealed | Downtime::Restart => disruption.nodes().len() as u64,
         Downtime::Rolling => impact.counts.get(Counter::Stops),
         Downtime::None | Downtime::Unreachable | Downtime::DiskError => 0,

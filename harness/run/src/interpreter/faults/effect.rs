@@ -3,7 +3,7 @@
 //! A world counts the messages and requests for a process that is down. But a node may only send, as with
 //! heartbeats, and others then avoid it as soon as it is silent. Its absence shows in the requests that fail.
 
-use rashomon_core::{FaultId, FaultKind, ReasonKind, Time};
+use rashomon_core::{FaultId, ReasonKind, Time};
 use rashomon_verdict::InjectedFault;
 
 use crate::interpreter::Completed;
@@ -43,7 +43,7 @@ impl FailedRequests {
             self.last_success = None;
             return;
         };
-        let stops_processes = last.kind.ends_process() || last.kind == FaultKind::Pause;
+        let stops_processes = last.kind.ends_process() || last.kind.pauses();
         let had_recovered = |success| earlier.iter().all(|fault| fault.until <= success);
         if stops_processes && !self.fails_by_itself && self.last_success.is_some_and(had_recovered) {
             self.cause = Some(last.id);
@@ -57,6 +57,8 @@ fn is_active(fault: &InjectedFault) -> bool {
 
 #[cfg(test)]
 mod tests {
+    use rashomon_core::FaultKind;
+
     use super::*;
 
     /// Whether the last fault took effect. `+` is a success, `-` an error, `k` a kill and `h` its healing.

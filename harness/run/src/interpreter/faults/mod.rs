@@ -144,14 +144,15 @@ impl Faults {
     /// `None` before the first fault, and during any other fault.
     pub(super) fn calm_since(&self) -> Option<Time> {
         let is_calm = self.membership.is_settled()
-            && self.active.values().all(|fault| is_instant(fault) || is_mild(fault));
+            && self.active.values().all(|fault| fault.kind().is_instant() || is_mild(fault));
         if is_calm { self.disturbed } else { None }
     }
 
     /// Since when no fault has been active, not even a mild one, and no delayed message has been under way.
     /// `None` during a fault.
     pub(super) fn quiet_since(&self) -> Option<Time> {
-        let is_quiet = self.membership.is_settled() && self.active.values().all(is_instant);
+        let is_quiet =
+            self.membership.is_settled() && self.active.values().all(|fault| fault.kind().is_instant());
         is_quiet.then(|| self.changed.max(self.disturbed.unwrap_or_default()))
     }
 
@@ -193,7 +194,7 @@ impl Faults {
     /// Number of active faults that can end a process. A custom fault may do anything.
     pub(super) fn active_crashes(&self) -> usize {
         let kinds = self.active.values().map(Disruption::kind);
-        kinds.filter(|kind| kind.ends_process() || matches!(kind, FaultKind::Custom(_))).count()
+        kinds.filter(|kind| kind.ends_process() || kind.is_custom()).count()
     }
 
     /// Whether an active fault has ended the process of a node, and keeps it from starting.
@@ -217,7 +218,7 @@ impl Faults {
         record: &mut Record,
     ) {
         let kind = disruption.kind();
-        if kind == FaultKind::Wipe || kind.damages_files() {
+        if kind.destroys_synced_data() {
             for node in disruption.nodes() {
                 self.roles.record_loss(*node);
             }
@@ -436,9 +437,7 @@ impl Faults {
         let kinds = |node| {
             self.active.values().filter(move |active| active.nodes().contains(&node)).map(Disruption::kind)
         };
-        nodes.retain(|node| {
-            kinds(*node).any(|kind| kind == FaultKind::Pause) && !kinds(*node).any(FaultKind::ends_process)
-        });
+        nodes.retain(|&node| kinds(node).any(FaultKind::pauses) && !kinds(node).any(FaultKind::ends_process));
         if nodes.is_empty() {
             return resolved;
         }
@@ -453,15 +452,16 @@ impl Faults {
     }
 
     /// Extends a power failure or a full disk from one user of `{shared}` to all of them.
-    pub(super) fn with_sharing(&self, mut disruption: Disruption) -> Disruption {
-        if let Disruption::PowerOff { nodes } | Disruption::FullDisk { nodes } = &mut disruption
-            && nodes.iter().any(|node| self.sharing.contains(node))
-        {
-            nodes.extend(&self.sharing);
-            nodes.sort_unstable();
-            nodes.dedup();
+    pub(super) fn with_sharing(&self, disruption: Disruption) -> Disruption {
+        let hits_user = disruption.nodes().iter().any(|node| self.sharing.contains(node));
+        if !hits_user || !disruption.kind().needs_own_disk() {
+            return disruption;
         }
-        disruption
+        let mut nodes = disruption.nodes().to_vec();
+        nodes.extend(&self.sharing);
+        nodes.sort_unstable();
+        nodes.dedup();
+        disruption.with_nodes(nodes)
     }
 
     fn keeps_limit(&self, new: &Disruption, world: &dyn World) -> bool {
@@ -480,12 +480,8 @@ impl Faults {
             return (!nodes.is_empty()).then_some(Disruption::Wipe { nodes });
         }
         let Disruption::Operational { kind, mut nodes } = disruption else { return Some(disruption) };
-        for active in self.active.values().filter(|active| {
-            active.kind() == kind
-                && !kind.damages_files()
-                && !kind.is_connection()
-                && kind != FaultKind::KillChild
-        }) {
+        let can_overlap = kind.is_instant() || kind.is_connection();
+        for active in self.active.values().filter(|active| active.kind() == kind && !can_overlap) {
             nodes.retain(|node| !active.nodes().contains(node));
         }
         (!nodes.is_empty()).then_some(Disruption::Operational { kind, nodes })
@@ -538,15 +534,8 @@ impl Faults {
 pub(super) fn separate(active: &BTreeMap<FaultId, Disruption>, from: NodeId, to: NodeId) -> bool {
     active.values().any(|disruption| match disruption {
         Disruption::Links { links, rule, .. } => rule.cut && links.contains(&Link { from, to }),
-        Disruption::Pause { nodes } => nodes.contains(&from) != nodes.contains(&to),
-        _ => false,
+        other => other.kind().pauses() && other.nodes().contains(&from) != other.nodes().contains(&to),
     })
-}
-
-/// Whether a fault is over as soon as it is injected.
-fn is_instant(disruption: &Disruption) -> bool {
-    disruption.kind().spec().downtime == Downtime::Restart
-        || matches!(disruption.kind(), FaultKind::Reset | FaultKind::Blackhole)
 }
 
 /// Whether a fault leaves every process, link and write working, as a wrong clock or a slow disk does.

@@ -1,6 +1,6 @@
 //! Which part of a system a fault has targeted, so that a comparison can check that its columns agree.
 
-use rashomon_core::{Cluster, Disruption, Fault, FaultKind, NodeId};
+use rashomon_core::{Cluster, Disruption, Fault, NodeId};
 use rashomon_nemesis::hit;
 use rashomon_results::measurement::LEADER;
 
@@ -26,7 +26,7 @@ pub(super) fn leader_role(disruption: &Disruption, cluster: &Cluster<'_>) -> Opt
 
 fn nodes(disruption: &Disruption, cluster: &Cluster<'_>) -> Vec<NodeId> {
     match disruption {
-        Disruption::Links { kind: FaultKind::Partition | FaultKind::Isolate, .. } => hit(disruption, cluster),
+        Disruption::Links { kind, .. } if kind.cuts_links() => hit(disruption, cluster),
         // The other faults of links affect all links of their targets.
         Disruption::Links { links, .. } => {
             let is_affected =

@@ -124,8 +124,7 @@ pub(super) fn status(
     let ready = run.world().ready();
     let leader = running_leader(run);
     let active = run.active_faults();
-    let pauses =
-        |fault: &Disruption, node| matches!(fault, Disruption::Pause { nodes } if nodes.contains(node));
+    let pauses = |fault: &Disruption, node| fault.kind().pauses() && fault.nodes().contains(node);
     let columns = ["node", "role", "process", "state"].map(|name| (name, Align::Left));
     let mut table = Table::new(&columns[..columns.len() - usize::from(states.is_empty())]);
     for (role, nodes) in run.roles().iter() {

@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use rashomon_core::generator::Mix;
 use rashomon_core::{Fault, NodePhase, Point};
-use rashomon_plan::{Plan, is_removal, takes_crash_point};
+use rashomon_plan::{Plan, is_removal};
 
 use super::Original;
 use super::candidate::{Candidate, Period};
@@ -166,7 +166,7 @@ fn fewer_calls(search: &mut LiveShrinker<'_>, from: &Candidate, held: &[String])
 
 /// Moves the last crash to a point at which it always fails, if it has no point or fails only sometimes.
 fn at_a_point(search: &mut LiveShrinker<'_>, from: &Candidate, points: &[Point]) -> Option<Candidate> {
-    let last = from.faults.iter().rposition(|timed| takes_crash_point(timed.fault.kind()))?;
+    let last = from.faults.iter().rposition(|timed| timed.fault.kind().takes_crash_point())?;
     if let Some(point) = &from.faults[last].point
         && (point.file().is_none_or(|point| point.during != NodePhase::Serving)
             || search.tally(from).misses() == 0)

@@ -6,7 +6,7 @@
 use std::time::Duration;
 
 use rashomon_core::{Fault, FaultKind, NodePhase, Point, Target};
-use rashomon_plan::{ScriptStep, is_first_start, is_removal, takes_crash_point};
+use rashomon_plan::{ScriptStep, is_first_start, is_removal};
 use rashomon_results::PointCoverage;
 
 use super::candidate::TimedFault;
@@ -85,7 +85,7 @@ pub(super) fn add(timed: Vec<ScriptStep>, faults: &[TimedFault]) -> Vec<ScriptSt
                 anchor = Some((steps.len(), *at));
             }
         }
-        if takes_crash_point(fault.kind()) {
+        if fault.kind().takes_crash_point() {
             crash = Some((steps.len(), *until));
         }
         steps.push(ScriptStep { id, point: point.clone(), ..step });

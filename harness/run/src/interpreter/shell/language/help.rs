@@ -139,7 +139,7 @@ fn fault(kind: FaultKind, plan: &Plan, width: usize) -> String {
     if plan.system.kind.is_program() && plan.nodes > 1 && rashomon_results::Tries::KINDS.contains(&kind) {
         text += " With `ROLE -> ROLE` as the target, it waits for a message between them. Add request=NAME, \
                  reply-to=NAME or push=NAME to choose one.";
-    } else if plan.nodes > 1 && rashomon_plan::takes_crash_point(kind) {
+    } else if plan.nodes > 1 && kind.takes_crash_point() {
         text += " With request=KIND, it waits until the target sends or receives such a message, which is then lost. \
                  skip=N lets N of them through first. `messages` shows the kinds.";
     }

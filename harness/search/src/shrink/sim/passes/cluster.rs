@@ -7,7 +7,7 @@ use rashomon_plan::schedule::{Schedule, ScheduledOp};
 use rashomon_plan::{Nemesis, Plan, RecordedFault};
 
 use super::super::search::Shrinker;
-use super::faults::{with_disruption, with_nodes};
+use super::faults::with_disruption;
 
 /// Runs the remaining faults and all operations of the original run in a smaller cluster. All random
 /// decisions differ there, so the run fails differently, if at all. This pass is therefore tried only once,
@@ -65,20 +65,10 @@ fn within(current: &Schedule, nodes: &[NodeId]) -> Schedule {
                 let steps: Vec<Vec<NodeId>> = steps.iter().map(renamed).collect();
                 steps.iter().all(|step| !step.is_empty()).then_some(Disruption::Membership { steps })
             }
-            on_nodes @ (Disruption::Kill { .. }
-            | Disruption::PowerOff { .. }
-            | Disruption::Pause { .. }
-            | Disruption::Restart { .. }
-            | Disruption::SlowDisk { .. }
-            | Disruption::SlowNode { .. }
-            | Disruption::Wipe { .. }
-            | Disruption::Preempt { .. }
-            | Disruption::Operational { .. }
-            | Disruption::FullDisk { .. }
-            | Disruption::Clock { .. }) => {
+            on_nodes => {
                 let nodes: Vec<NodeId> =
                     on_nodes.nodes().iter().filter_map(|node| names.get(node)).copied().collect();
-                (!nodes.is_empty()).then(|| with_nodes(on_nodes, nodes))
+                (!nodes.is_empty()).then(|| on_nodes.with_nodes(nodes))
             }
         }?;
         Some(with_disruption(fault, disruption))

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use rashomon_core::{Disruption, Fault, Link, NodeId, Reconfiguration, Target};
+use rashomon_core::{Disruption, Link, NodeId};
 use rashomon_plan::RecordedFault;
 use rashomon_plan::schedule::Schedule;
 
@@ -36,18 +36,8 @@ pub(super) fn narrower(search: &Shrinker<'_>, mut current: Schedule) -> Schedule
                 let on = |steps: &[Vec<NodeId>]| Disruption::Membership { steps: steps.to_vec() };
                 on(&fewest(search, &current, place, steps.clone(), &on))
             }
-            on_nodes @ (Disruption::Kill { .. }
-            | Disruption::PowerOff { .. }
-            | Disruption::Pause { .. }
-            | Disruption::Restart { .. }
-            | Disruption::SlowDisk { .. }
-            | Disruption::SlowNode { .. }
-            | Disruption::Wipe { .. }
-            | Disruption::Preempt { .. }
-            | Disruption::Operational { .. }
-            | Disruption::FullDisk { .. }
-            | Disruption::Clock { .. }) => {
-                let on = |nodes: &[NodeId]| with_nodes(on_nodes, nodes.to_vec());
+            on_nodes => {
+                let on = |nodes: &[NodeId]| on_nodes.with_nodes(nodes.to_vec());
                 on(&fewest(search, &current, place, on_nodes.nodes().to_vec(), &on))
             }
         };
@@ -119,43 +109,6 @@ fn replaced(current: &Schedule, place: usize, fault: RecordedFault) -> Schedule 
 
 /// The fault with another disruption, and a description that matches.
 pub(super) fn with_disruption(fault: &RecordedFault, disruption: Disruption) -> RecordedFault {
-    let target = || Target::Nodes(disruption.nodes().to_vec());
-    let asked = match &disruption {
-        Disruption::Links { .. } => fault.fault.clone(),
-        Disruption::Kill { .. } => Fault::Kill { target: target() },
-        Disruption::PowerOff { .. } => Fault::PowerOff { target: target() },
-        Disruption::Pause { .. } => Fault::Pause { target: target() },
-        Disruption::Restart { .. } => Fault::Restart { target: target() },
-        Disruption::SlowDisk { .. } => Fault::SlowDisk { target: target() },
-        Disruption::FullDisk { .. } => Fault::FullDisk { target: target() },
-        Disruption::SlowNode { factor, .. } => Fault::SlowNode { target: target(), factor: *factor },
-        Disruption::Wipe { .. } => Fault::Wipe { target: target() },
-        Disruption::Preempt { calls, .. } => Fault::Preempt { target: target(), calls: calls.clone() },
-        Disruption::Operational { kind, .. } => Fault::operational(*kind, target()),
-        Disruption::Clock { skew, .. } => Fault::Clock { target: target(), skew: *skew },
-        Disruption::Membership { steps } => {
-            Fault::Membership { change: Reconfiguration::Members(steps.clone()) }
-        }
-    };
+    let asked = disruption.to_fault().unwrap_or_else(|| fault.fault.clone());
     RecordedFault { fault: asked, disruption, ..fault.clone() }
-}
-
-/// The same disruption of other nodes. Disruptions of links and of the membership stay the same.
-pub(super) fn with_nodes(disruption: &Disruption, nodes: Vec<NodeId>) -> Disruption {
-    match disruption {
-        Disruption::Links { .. } | Disruption::Membership { .. } => disruption.clone(),
-        Disruption::Kill { .. } => Disruption::Kill { nodes },
-        Disruption::PowerOff { .. } => Disruption::PowerOff { nodes },
-        Disruption::Pause { .. } => Disruption::Pause { nodes },
-        Disruption::Restart { .. } => Disruption::Restart { nodes },
-        Disruption::FullDisk { .. } => Disruption::FullDisk { nodes },
-        Disruption::SlowDisk { at_least, at_most, .. } => {
-            Disruption::SlowDisk { nodes, at_least: *at_least, at_most: *at_most }
-        }
-        Disruption::SlowNode { factor, .. } => Disruption::SlowNode { nodes, factor: *factor },
-        Disruption::Wipe { .. } => Disruption::Wipe { nodes },
-        Disruption::Preempt { calls, .. } => Disruption::Preempt { nodes, calls: calls.clone() },
-        Disruption::Operational { kind, .. } => Disruption::Operational { kind: *kind, nodes },
-        Disruption::Clock { skew, .. } => Disruption::Clock { nodes, skew: *skew },
-    }
 }
