@@ -51,22 +51,22 @@ const LAST_OUTPUT: Duration = Duration::from_secs(1);
 
 /// Where the client processes of a node run.
 #[derive(Clone, Copy, Debug)]
-pub struct ClientEnvironment<'a> {
+pub(crate) struct ClientEnvironment<'a> {
     /// The machine that spawns the processes.
-    pub machine: &'a Arc<Machine>,
+    pub(crate) machine: &'a Arc<Machine>,
     /// The harness executable, which supervises each client process.
-    pub executable: &'a Path,
+    pub(crate) executable: &'a Path,
     /// The node's folder, which gets the log of the client processes.
-    pub dir: &'a Path,
+    pub(crate) dir: &'a Path,
     /// State that the clients of all nodes share.
-    pub shared: &'a SharedState,
+    pub(crate) shared: &'a SharedState,
     /// The clock of the run, for the timestamps in the log.
-    pub clock: Clock,
+    pub(crate) clock: Clock,
 }
 
 /// The client processes of one node. Each has at most one request at a time.
 #[derive(Debug)]
-pub struct CommandClient {
+pub(crate) struct CommandClient {
     command: Vec<String>,
     /// The configuration of the supervisor as JSON; empty if `command` does not start a supervisor.
     program: String,

@@ -8,7 +8,7 @@ use tokio::sync::Notify;
 
 /// Collects the results of calls while it is open. It holds at most two events for each open call.
 #[derive(Debug, Default)]
-pub struct Diversion {
+pub(crate) struct Diversion {
     open: Mutex<Option<Open>>,
     added: Notify,
 }
@@ -21,17 +21,17 @@ struct Open {
 
 impl Diversion {
     /// Begins with these results, while these nodes are ready.
-    pub fn open(&self, events: VecDeque<Event>, ready: Vec<NodeId>) {
+    pub(crate) fn open(&self, events: VecDeque<Event>, ready: Vec<NodeId>) {
         *self.lock() = Some(Open { events, ready });
     }
 
     /// Returns the results that were not taken.
-    pub fn close(&self) -> VecDeque<Event> {
+    pub(crate) fn close(&self) -> VecDeque<Event> {
         self.lock().take().map(|open| open.events).unwrap_or_default()
     }
 
     /// The nodes that were ready when the diversion was opened.
-    pub fn ready(&self) -> Vec<NodeId> {
+    pub(crate) fn ready(&self) -> Vec<NodeId> {
         self.lock().as_ref().map(|open| open.ready.clone()).unwrap_or_default()
     }
 
@@ -45,7 +45,7 @@ impl Diversion {
     }
 
     /// Waits for the next result.
-    pub async fn next(&self) -> Event {
+    pub(crate) async fn next(&self) -> Event {
         loop {
             if let Some(event) = self.lock().as_mut().and_then(|open| open.events.pop_front()) {
                 return event;

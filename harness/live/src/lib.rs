@@ -5,22 +5,30 @@
 //! injects. [`reference_node::run`] is the side of a node process, and [`run_subprocess`] runs the other
 //! processes.
 //!
-//! The parts are crates of their own, and none of them knows a world. [`rashomon_process`] defines the terms
-//! that they share. The rest of the harness reaches the parts only through this crate.
+//! The world consists of parts, each of which owns its state and does not know the world. The large ones are
+//! crates: the network, the clients, and the backends that run the nodes. [`rashomon_process`] defines the
+//! terms that they share. The small ones are the modules of this crate that come after `world`. The rest of
+//! the harness reaches the parts only through this crate.
 
 #![forbid(unsafe_code)]
 
-mod config;
-mod dispatch;
-pub mod maelstrom;
-mod statistics;
 mod world;
 
-pub use config::Config;
+mod start;
+mod checks;
+mod leaders;
+mod operations;
+mod suite;
+mod statistics;
+
+pub mod maelstrom;
+mod dispatch;
+
 pub use dispatch::run_subprocess;
 pub use statistics::Statistics;
 pub use world::LiveWorld;
 
+pub use rashomon_backends::Config;
 pub use rashomon_net::connections::fuzz_packets;
 pub use rashomon_net::tun::{MachineCounters, check as check_tun, try_out as try_tun};
 pub use rashomon_node as reference_node;

@@ -11,9 +11,13 @@
 
 #![forbid(unsafe_code)]
 
+mod network;
+
 pub mod address;
 pub mod names;
 pub mod presence;
+mod localhost;
+mod published;
 
 pub mod fabric;
 mod ports;
@@ -23,3 +27,5 @@ pub mod tun;
 pub mod connections;
 mod packet;
 mod pcap;
+
+pub use network::{Machines, Network};

@@ -108,10 +108,11 @@ impl<P> Lifecycle<P> {
         self.replace(ProcessState::Crashed(reason));
     }
 
-    /// Schedules the restart of a crashed node.
+    /// Schedules the restart of a node, if it has crashed.
     pub fn revive(&mut self, at: Time) {
-        assert!(matches!(self.state, ProcessState::Crashed(_)), "only a crashed node can be revived");
-        self.state = ProcessState::Exited(at);
+        if let ProcessState::Crashed(_) = self.state {
+            self.state = ProcessState::Exited(at);
+        }
     }
 
     /// Treats a node without a process as killed. This cancels a scheduled restart, and forgets a crash.

@@ -2,7 +2,7 @@
 
 pub use rashomon_adapters::beginning;
 use rashomon_core::client::{Outcome, Reason};
-use rashomon_core::{MessagePoint, NodeId, ProbeRecord, Time};
+use rashomon_core::{NodeId, Point, ProbeRecord, Time};
 use tokio::sync::mpsc::Sender;
 
 use crate::control::{ProbeLine, Report};
@@ -37,10 +37,17 @@ pub enum Notice {
     Health(NodeId, Time, Result<(), Reason>),
     /// A line in the log of a program matches one of its `events`, or its SDK has sent an event.
     Event(NodeId, ProbeRecord),
-    /// The FUSE disk of this node reports an operation.
-    Disk(NodeId, rashomon_disk::Event),
-    /// The switch holds a message of this node at a breakpoint.
-    Message(NodeId, Box<MessagePoint>),
+    /// The FUSE disk of a node has got a sync.
+    Sync {
+        /// The node.
+        node: NodeId,
+        /// Whether a fault delays the sync.
+        is_slow: bool,
+        /// Whether a fault makes the sync fail.
+        fails: bool,
+    },
+    /// A file operation or a message of this node is held at a breakpoint.
+    Held(NodeId, Box<Point>),
     /// A program has violated this assertion.
     Assertion(NodeId, String),
 }

@@ -1,21 +1,29 @@
 //! The outcome rules on real sockets, with servers that are scripted to misbehave.
 
+use std::collections::BTreeMap;
 use std::io::{BufRead, BufReader, Write};
-use std::net::{Ipv4Addr, SocketAddr, TcpListener, TcpStream};
+use std::net::{Ipv4Addr, SocketAddr, SocketAddrV4, TcpListener, TcpStream};
 use std::path::Path;
+use std::sync::Arc;
 use std::thread::JoinHandle;
 use std::time::Duration;
 
 use random_lines::lines;
-use rashomon_adapters::SharedState;
-use rashomon_core::client::Outcome;
+use rashomon_adapters::{SharedState, json_lines};
+use rashomon_core::client::{Attempt, Outcome, Policy};
+use rashomon_core::{Call, NodeId};
+use rashomon_net::fabric::Connector;
+use rashomon_net::presence::Presence;
+use rashomon_process::clock::Clock;
 use rashomon_process::machine::{Isolation, Machine};
-use rashomon_system_file::{NodeAddresses, Program};
+use rashomon_process::notice::Notice;
+use rashomon_system_file::{NodeAddresses, NodeContext, Program};
 use serde_json::{Value, json};
 use tokio::runtime::{Builder, Runtime};
 use tokio::sync::mpsc::{Receiver, channel};
 
-use super::*;
+use crate::command::ClientEnvironment;
+use crate::pool::{AnyServer, ClientPool};
 
 mod command;
 mod http;

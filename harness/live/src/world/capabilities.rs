@@ -3,37 +3,75 @@
 use std::sync::atomic::AtomicBool;
 use std::time::Duration;
 
+use rashomon_backends::{Node, RESTART_DELAY};
+use rashomon_core::switch::LinkCounts;
 use rashomon_core::{
-    Breakpoint, Breakpoints, Connections, Diagnostics, FabricKind, FaultId, Instrumentation, Link, NodeId,
-    Point, SilentConnection, Supervision, TestCommand, TestFailure, UserTests, WorldError, excerpt,
+    Background, Breakpoint, Breakpoints, Connections, Diagnostics, Event, FaultId, Instrumentation, Link,
+    NodeId, Point, Reason, SilentConnection, Supervision, TestCommand, TestFailure, Usage, UserTests, World,
+    WorldError, excerpt,
 };
-use rashomon_process::doing;
+use rashomon_linux::usage::{cpu_time, peak_memory};
 use rashomon_process::lifecycle::ProcessState;
 use rashomon_process::sockets::may_listen;
-use rashomon_sandbox::node_process::NodeProcess;
+use rashomon_process::{doing, logging};
 
-use super::{LiveWorld, processes};
+use super::{LAST_COUNTERS, LiveWorld};
+
+impl Background for LiveWorld {
+    fn stand_in(&self) -> Box<dyn World> {
+        self.clients.stand_in(self.nodes.ids())
+    }
+
+    /// The thread is temporary. Processes do not end with it, because the threads of their machines spawn
+    /// them.
+    fn run(
+        &mut self,
+        action: &mut (dyn FnMut(&mut dyn World) + Send),
+        meanwhile: &mut dyn FnMut(),
+    ) -> Result<(), WorldError> {
+        // Calls that have just ended must not wait for the action either.
+        self.handle_notices();
+        let ready = self.ready();
+        self.clients.divert(&mut self.events, ready);
+        let started = std::thread::scope(|scope| {
+            let thread = std::thread::Builder::new().name("world".to_owned());
+            let thread = thread.spawn_scoped(scope, logging::inherit(|| action(self)))?;
+            while !thread.is_finished() {
+                meanwhile();
+            }
+            Ok(())
+        });
+        self.events.extend(self.clients.end_diversion());
+        started.map_err(doing("starting a thread for the world"))
+    }
+}
 
 impl Breakpoints for LiveWorld {
     fn set_breakpoints(&mut self, breakpoints: &[Breakpoint]) -> Result<(), WorldError> {
-        self.arm(breakpoints)
+        self.backends.programs.disks.disarm()?;
+        self.network.set_breakpoints(self.now(), &[]);
+        self.handle_notices();
+        self.events.retain(|event| !matches!(event, Event::Point { .. }));
+        self.network.set_breakpoints(self.now(), breakpoints);
+        self.backends.programs.disks.arm(&self.nodes, breakpoints)
     }
 
     fn claim_message(&mut self, id: FaultId) {
-        self.fabric.track(|tracker| tracker.claim(id));
-        if let Some(event) = self.fabric.trap(|trap| trap.claim(self.clock.now(), id)) {
+        self.network.fabric.track(|tracker| tracker.claim(id));
+        if let Some(event) = self.network.fabric.trap(|trap| trap.claim(self.now(), id)) {
             self.config.tracer.record(event);
         }
     }
 
     fn points(&mut self) -> Result<Vec<(Point, u64)>, WorldError> {
-        self.seen_points()
+        Ok([self.network.points(), self.backends.programs.disks.points(&self.nodes)?].concat())
     }
 }
 
 impl UserTests for LiveWorld {
     fn start_test(&mut self, command: TestCommand) -> Result<(), WorldError> {
-        self.spawn_test(command).map_err(doing(format!("starting `{command}`")))
+        let started = self.suite.start(command, &mut self.nodes, &mut self.backends.programs);
+        started.map_err(doing(format!("starting `{command}`")))
     }
 
     fn interrupt_test(&mut self) {
@@ -41,7 +79,7 @@ impl UserTests for LiveWorld {
     }
 
     fn test_result(&mut self) -> Option<Result<(), TestFailure>> {
-        self.take_test_result()
+        self.suite.take_result(&mut self.nodes)
     }
 }
 
@@ -55,96 +93,110 @@ impl Supervision for LiveWorld {
     }
 
     fn revive(&mut self, node: NodeId) -> bool {
-        if self.pods_of(node).is_some() {
-            // Kubernetes restarts the container.
-            self.pods.unexcused_exits -= 1;
-            return true;
-        }
-        let at = self.clock.now() + processes::RESTART_DELAY;
-        let state = self.state_mut(node);
-        if let ProcessState::Crashed(_) = state.lifecycle.state() {
-            if state.storage.is_beyond_repair() {
-                return false;
-            }
-            state.lifecycle.revive(at);
-        }
-        true
+        let at = self.now() + RESTART_DELAY;
+        self.backends.of_mut(node).revive(&mut self.nodes[node], at)
     }
 
     fn set_recovery_timeout(&mut self, timeout: Duration) {
         if self.config.program.is_some() {
-            self.restart_timeout = timeout;
+            self.starts.restart_timeout = timeout;
         }
     }
 
     fn check_health(&mut self) -> Vec<NodeId> {
-        self.start_health_checks()
+        let ready = || self.nodes.iter().filter(|node| node.is_serving());
+        let checked = ready().filter(|node| self.checks.check_health(node, &self.backends));
+        let mut checked: Vec<NodeId> = checked.map(|node| node.id).collect();
+        for node in ready() {
+            if let Some(result) = self.backends.of(node.id).health(node) {
+                let (started, result) = (self.config.now(), result.map_err(Reason::from));
+                self.events.push_back(Event::Health { node: node.id, started, result });
+                checked.push(node.id);
+            }
+        }
+        checked
     }
 
     fn constant_rejection(&self) -> Option<String> {
-        self.client_state.constant_rejection()
+        self.clients.shared.constant_rejection()
     }
 }
 
 impl Diagnostics for LiveWorld {
     fn last_output(&self, node: NodeId) -> String {
-        let client = excerpt("the standard error of the client", &self.clients.last_lines(node));
-        let state = &self.states[&node];
-        let of_pod = state.pod.last_lines();
-        let lines = state.lifecycle.process().map(NodeProcess::last_lines).or(of_pod).unwrap_or_default();
+        let client = excerpt("the standard error of the client", &self.clients.pool.last_lines(node));
+        let lines = self.backends.of(node).last_lines(&self.nodes[node]);
         client + &excerpt(&format!("the end of the log of {node}"), &lines)
     }
 
     fn awaited(&self) -> Option<String> {
-        self.awaited_pod()
+        self.nodes.iter().find_map(|node| self.backends.of(node.id).awaited(node))
     }
 
     fn damaged(&self) -> Vec<NodeId> {
-        self.states.values().filter(|state| state.storage.has_damage()).map(|state| state.node).collect()
+        self.backends.programs.damaged()
     }
 
     fn is_stuck_in_start(&self, node: NodeId) -> bool {
-        let state = &self.states[&node];
-        match state.lifecycle.process() {
-            Some(process) => state.is_starting() && !may_listen(process.pid()),
-            None => matches!(state.lifecycle.state(), ProcessState::Crashed(_)) && state.was_stuck_in_start,
+        let node = &self.nodes[node];
+        match node.pid() {
+            Some(pid) => node.is_starting() && !may_listen(pid),
+            None => matches!(node.lifecycle.state(), ProcessState::Crashed(_)) && node.was_stuck_in_start,
         }
     }
 }
 
 impl Connections for LiveWorld {
     fn opened(&self) -> Vec<(Link, u16)> {
-        self.fabric.connections()
+        self.network.fabric.connections()
     }
 
     fn silent(&self) -> Vec<SilentConnection> {
-        self.fabric.silent_connections()
+        self.network.fabric.silent_connections()
     }
 
     fn replies_to_clients(&self) -> Option<u64> {
-        (self.config.fabric == FabricKind::Tun).then(|| self.fabric.replies())
+        self.network.replies_to_clients()
     }
 }
 
 impl Instrumentation for LiveWorld {
     fn delivered(&mut self) -> Vec<(Link, u64)> {
         // An error in reading the counters is reported at the end of the run.
-        let links = self.fabric.traffic().into_iter().flat_map(|traffic| traffic.links);
+        let links = self.network.fabric.traffic().into_iter().flat_map(|traffic| traffic.links);
         links.map(|(link, counts)| (link, counts.delivered)).collect()
     }
 
-    fn usage(&mut self) -> rashomon_core::Usage {
-        self.read_usage()
-    }
-
-    fn report_events(&mut self) {
-        self.reports_events = true;
-        for node in self.nodes.clone() {
-            self.ask_for_syncs(node);
+    fn usage(&mut self) -> Usage {
+        let processes = |node: &Node| self.backends.of(node.id).processes(node);
+        let Some(nodes) = self.nodes.iter().map(processes).collect::<Option<Vec<_>>>() else {
+            return Usage::default();
+        };
+        let traffic = self.network.fabric.traffic().ok().filter(|_| self.network.carries_all_messages());
+        let between_nodes = |count: fn(&LinkCounts) -> u64| {
+            let links = traffic.as_ref()?.links.iter().filter(|(link, _)| !link.is_of_clients());
+            Some(links.map(|(_, counts)| count(counts)).sum())
+        };
+        let of_nodes = |read: fn(i32) -> Option<u64>| {
+            nodes
+                .iter()
+                .filter_map(move |pids| pids.iter().copied().filter_map(read).reduce(u64::saturating_add))
+        };
+        let has_counters = self.ping(LAST_COUNTERS).is_empty() && self.config.traps.syncs;
+        Usage {
+            messages: between_nodes(|counts| counts.sent),
+            bytes: between_nodes(|counts| counts.bytes),
+            syncs: has_counters.then(|| self.nodes.iter().map(|node| node.syncs.counters().syncs).sum()),
+            cpu: of_nodes(cpu_time).reduce(u64::saturating_add),
+            memory: of_nodes(peak_memory).max(),
         }
     }
 
+    fn report_events(&mut self) {
+        self.backends.iter_mut().for_each(|backend| backend.report_events(&mut self.nodes));
+    }
+
     fn scale_timeouts(&mut self, times: u32) {
-        self.clients.policy = self.config.policy.times(times);
+        self.clients.scale_timeouts(times);
     }
 }

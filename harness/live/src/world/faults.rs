@@ -1,17 +1,17 @@
-//! How faults act on the processes, disks, clocks and links of the live world.
+//! Carries out faults. [`FaultRecord`] decides which actions a fault needs, and each action goes to the
+//! network or to the backend of its node.
 
 use std::time::Duration;
 
+use rashomon_adapters::ClientProtocol;
+use rashomon_backends::{Kill, StartRule, check_fault};
 use rashomon_core::switch::LinkRule;
 use rashomon_core::{
-    DurationRange, EndCause, Event, FaultActions, FaultId, FaultKind, FaultRecord, Impact, Killed, Link,
-    NodeId, Skew, TraceEvent, WorldError,
+    Disruption, DurationRange, EndCause, Event, FaultActions, FaultId, FaultKind, FaultRecord, Impact,
+    Killed, Link, NodeId, Skew, TraceEvent, World, WorldError,
 };
-use rashomon_linux::tree;
-use rashomon_node::lose_unsynced;
 use rashomon_process::control::Order;
-use rashomon_process::doing;
-use rashomon_process::logging::OrLog;
+use rashomon_process::lifecycle::ProcessState;
 
 use super::LiveWorld;
 
@@ -24,168 +24,106 @@ impl FaultActions for LiveWorld {
     }
 
     fn install_rule(&mut self, id: FaultId, links: &[Link], rule: LinkRule) {
-        self.fabric.install(id, links, rule);
+        self.network.fabric.install(id, links, rule);
     }
 
     fn remove_rule(&mut self, id: FaultId) -> u64 {
-        self.fabric.remove(id) + self.partitions.remove(&id).map_or(0, |partition| partition.dropped)
+        let elsewhere: u64 = self.backends.iter_mut().map(|backend| backend.take_dropped(id)).sum();
+        self.network.fabric.remove(id) + elsewhere
     }
 
     fn freeze_processes(&mut self, nodes: &[NodeId]) -> Result<(), WorldError> {
-        let pids = self.pids();
-        let roots: Vec<i32> = nodes.iter().filter_map(|node| pids.get(node).copied()).collect();
-        tree::freeze(&roots).map_err(doing("stopping the nodes that crash"))?;
-        for node in nodes {
-            if self.has_agent(*node) {
-                self.hold(*node, true)?;
-            } else if let Some(process) = self.state_mut(*node).process() {
-                // A failed disk is reported at the end of the run.
-                process.stop_disk().or_log("interrupting a request to a disk");
-            }
-        }
-        Ok(())
+        self.backends.iter_mut().try_for_each(|backend| backend.freeze(&mut self.nodes, nodes))
     }
 
     fn kill_process(&mut self, node: NodeId, power_fails: bool) -> Result<Killed, WorldError> {
-        if self.has_agent(node) {
-            return Ok(Killed { process: self.kill_remote(node)?, lost_bytes: 0 });
-        }
-        let state = &self.states[&node];
-        let log = state.dir.join("wal");
-        let was_paused = state.lifecycle.is_paused();
-        let mut killed = Killed::default();
-        self.returning.retain(|other| *other != node);
-        if power_fails && self.config.program.is_some() {
-            // A machine without power does not close its connections. Killing a process would close them, so
-            // cut the node's links first. In a search for crash points, the links of clients stay up, because
-            // waiting for their timeouts would slow the search.
-            let clients = (!self.config.crash_points).then_some(NodeId::CLIENTS);
-            let ends = || self.nodes.iter().copied().chain(clients).filter(|end| *end != node);
-            let to = ends().map(|from| Link { from, to: node });
-            let links: Vec<Link> = ends().map(|to| Link { from: node, to }).chain(to).collect();
-            self.fabric.install(without_power(node), &links, LinkRule { cut: true, ..LinkRule::default() });
-            self.shut_down_ext4(node)?;
-            self.fabric.track(|tracker| tracker.power_off(self.clock.now(), node));
-        }
-        if self.states[&node].lifecycle.is_alive() {
-            self.presence[&node].set_absent(true);
-            let cause = if power_fails { EndCause::PowerFailed } else { EndCause::Killed };
-            killed.process = self.kill(node, cause)?;
-            // The process's last output may have reported readiness, which marked the node as available.
-            self.presence[&node].set_absent(killed.process);
-        }
-        if self.states[&node].lifecycle.restart_at().is_some() {
-            // The fault keeps down a program that was about to start again.
-            self.state_mut(node).lifecycle.keep_down();
-            self.presence[&node].set_absent(true);
-            killed.process = true;
-        }
-        if !power_fails {
-            self.record_kill(node)?;
-        } else if self.config.program.is_some() {
-            self.power_off_disk(node)?;
-        } else {
-            killed.lost_bytes = lose_unsynced(&log, &mut self.power_failures)
-                .map_err(doing(format!("making the power of {node} fail")))?;
-            // Lost bytes show that the failure interrupted a sync. If the process was paused, the sync does
-            // not count as slow, because the process may not have received the slow-disk setting.
-            if killed.lost_bytes > 0 && !was_paused {
-                self.state_mut(node).syncs.count_interrupted_sync();
+        self.starts.cancel_returning(node);
+        let kill = self.backends.of_mut(node).kill(&mut self.nodes[node], &mut self.network, power_fails)?;
+        match kill {
+            Kill::NoProcess => {}
+            Kill::Killed => {
+                tracing::info!("{node} was killed");
+                self.trace_end(node, if power_fails { EndCause::PowerFailed } else { EndCause::Killed });
+                self.remove_process(node, ProcessState::Killed);
             }
+            Kill::Exited(status) => self.ended_by_itself(node, status),
         }
-        Ok(killed)
+        let mut process = kill == Kill::Killed;
+        if self.nodes[node].lifecycle.restart_at().is_some() {
+            // The fault keeps down a program that was about to start again.
+            self.nodes[node].lifecycle.keep_down();
+            process = true;
+        }
+        if process || kill != Kill::NoProcess {
+            // The process's last output may have reported readiness, which marked the node as available.
+            self.network.presence(node).set_absent(process);
+        }
+        let lost_bytes = self.backends.of_mut(node).crash_disk(&mut self.nodes[node], power_fails)?;
+        Ok(Killed { process, lost_bytes })
     }
 
     fn start_process(&mut self, node: NodeId) -> Result<(), WorldError> {
-        self.fabric.remove(without_power(node));
-        if !self.states[&node].lifecycle.is_killed() {
+        self.network.plug_in(node);
+        if !self.nodes[node].lifecycle.is_killed() {
             return Ok(());
         }
-        if self.has_agent(node) {
-            return self.start_remote(node);
+        match self.backends.of(node).start_rule() {
+            StartRule::AfterDependencies if !self.nodes.dependencies(node).is_empty() => {
+                // The same fault may be about to release a node that must start before this node.
+                self.starts.add_returning(node);
+            }
+            StartRule::AfterDependencies | StartRule::AtOnce => self.launch(node)?,
+            StartRule::ByItself => {}
         }
-        if self.starts_after(node).is_empty() {
-            return self.launch(node);
-        }
-        // The same fault may be about to release a node that must start before this node.
-        self.returning.push(node);
         Ok(())
     }
 
     fn pause_process(&mut self, node: NodeId) -> Result<bool, WorldError> {
-        if let Some(process) = self.state_mut(node).process() {
-            process.stop().map_err(doing(format!("pausing {node}")))?;
-        } else if self.hold(node, false)? {
-            self.mark_absent(node);
-        } else {
+        if !self.backends.of_mut(node).pause(&self.nodes[node], &self.network)? {
             return Ok(false);
         }
-        self.state_mut(node).lifecycle.pause();
-        self.config.tracer.record(TraceEvent::Paused { at: self.clock.now(), node });
-        self.presence[&node].set_absent(true);
+        self.nodes[node].lifecycle.pause();
+        self.config.tracer.record(TraceEvent::Paused { at: self.now(), node });
+        self.network.presence(node).set_absent(true);
         Ok(true)
     }
 
     fn resume_process(&mut self, node: NodeId) -> Result<(), WorldError> {
-        let ready_by = self.deadline(self.restart_timeout);
-        if !self.states[&node].lifecycle.is_paused() {
+        if !self.nodes[node].lifecycle.is_paused() {
             return Ok(());
         }
-        if self.has_agent(node) {
-            self.release(node)?;
-        }
-        self.config.tracer.record(TraceEvent::Resumed { at: self.clock.now(), node });
-        let state = self.state_mut(node);
-        if let Some(process) = state.process() {
-            process.resume().map_err(doing(format!("resuming {node}")))?;
-        }
-        state.lifecycle.resume(ready_by);
-        if state.lifecycle.is_ready() {
+        let ready_by = self.nodes[node].deadline(self.starts.restart_timeout);
+        self.config.tracer.record(TraceEvent::Resumed { at: self.now(), node });
+        self.backends.of_mut(node).resume(&self.nodes[node])?;
+        self.nodes[node].lifecycle.resume(ready_by);
+        if self.nodes[node].lifecycle.is_ready() {
             self.returned(node);
         }
         Ok(())
     }
 
     fn set_disk(&mut self, node: NodeId, delay: Option<DurationRange>) {
-        let seed = self.config.seed.split("disk").split_number(node.0.into()).split_number(self.next_order);
-        let limits = delay.map(|delay| (delay.at_least, delay.at_most));
-        self.states[&node].storage.notify(|disk| disk.delay_syncs(limits, seed.0));
+        self.backends.programs.disks.delay_syncs(&self.nodes[node], delay);
         self.handle_notices();
-        self.state_mut(node).syncs.set_delay(delay);
-        self.order(node, |id| Order::SlowDisk { id, delay });
+        self.nodes[node].syncs.set_delay(delay);
+        self.nodes[node].order(|id| Order::SlowDisk { id, delay });
     }
 
     fn fill_disk(&mut self, node: NodeId, full: bool) -> Result<bool, WorldError> {
-        let blocks = full.then(|| self.spare_blocks());
-        let used_up = self.states[&node].with_disk(move |disk| disk.limit_space(blocks));
-        let used_up = used_up.and_then(|own| Ok(self.limit_shared_space(node, blocks)? || own));
-        let used_up = used_up.map_err(doing(format!("filling the disk of {node}")))?;
-        self.has_lacked_space |= used_up;
-        Ok(used_up)
+        self.backends.programs.disks.fill(&self.nodes[node], full)
     }
 
     fn wipe_disk(&mut self, node: NodeId) -> Result<(), WorldError> {
-        let state = self.state_mut(node);
-        let log = state.dir.join("wal");
-        state.storage.mark_wiped();
-        if !log.exists() {
-            return self.empty_folder(node);
-        }
-        std::fs::remove_dir_all(log).map_err(doing(format!("wiping the disk of {node}")))
+        self.backends.of_mut(node).wipe(&self.nodes[node])
     }
 
     fn set_slowdown(&mut self, node: NodeId, factor: u8) {
-        let state = self.state_mut(node);
-        state.throttle.set_factor(factor);
-        if state.program.is_none() {
-            return self.order(node, |id| Order::SlowNode { id, factor });
-        }
-        state.throttle.activate();
-        self.throttle(node, self.clock.now());
+        self.nodes[node].slowdown = factor;
+        self.backends.of_mut(node).slow_down(&mut self.nodes[node]);
     }
 
     fn was_throttled(&self, node: NodeId) -> bool {
-        self.states[&node].throttle.took_effect()
+        self.backends.of(node).was_throttled(node)
     }
 
     fn begin_operational_fault(
@@ -194,12 +132,13 @@ impl FaultActions for LiveWorld {
         kind: FaultKind,
         node: NodeId,
     ) -> Result<(), WorldError> {
-        self.begin(id, kind, node)
+        self.begin_operation(id, kind, node)
     }
 
     fn preempt(&mut self, id: FaultId, nodes: &[NodeId], calls: &[String]) -> Result<(), WorldError> {
         for node in nodes {
-            self.begin_preemption(id, *node, calls);
+            self.operations.impacts.begin(id);
+            self.backends.programs.begin_preemption(&mut self.nodes[*node], id, calls);
         }
         Ok(())
     }
@@ -210,14 +149,12 @@ impl FaultActions for LiveWorld {
         kind: FaultKind,
         nodes: &[NodeId],
     ) -> Result<Impact, WorldError> {
-        self.end(id, kind, nodes)
+        self.finish_operation(id, kind, nodes)
     }
 
     fn set_clock(&mut self, node: NodeId, skews: Vec<Skew>) {
-        let now = self.clock.now();
-        let order = self.next_order;
-        let wall = self.state_mut(node).orders.set_clock(order, now, skews);
-        self.order(node, |id| Order::Clock { id, wall });
+        let wall = self.nodes[node].orders.set_clock(self.config.now(), skews);
+        self.nodes[node].order(|id| Order::Clock { id, wall });
     }
 
     fn await_settings(&mut self, nodes: &[NodeId]) {
@@ -227,87 +164,99 @@ impl FaultActions for LiveWorld {
     }
 
     fn missed(&self, node: NodeId) -> u64 {
-        self.presence[&node].missed()
+        self.network.presence(node).missed()
     }
 
     fn slow_syncs(&self, node: NodeId) -> u64 {
-        self.states[&node].syncs.counters().slow_syncs
+        self.nodes[node].syncs.counters().slow_syncs
     }
 
     fn clock_uses(&self, node: NodeId) -> u64 {
-        match self.config.program {
-            // For a program, count the observed reads of the wrong clock. For a reference system, count the
-            // clock changes that the node has acknowledged.
-            Some(_) => self.states[&node].syncs.counters().clock_reads,
-            None => self.states[&node].orders.clock_uses(),
-        }
+        self.backends.of(node).clock_uses(&self.nodes[node])
     }
 }
 
-/// The id of the rule that cuts all links of a node without power. No fault of a plan uses this id.
-fn without_power(node: NodeId) -> FaultId {
-    FaultId(u32::MAX - u32::from(node.0))
-}
-
 impl LiveWorld {
-    /// Records that a node serves again after a fault, and how many messages and requests it has missed.
-    pub(super) fn returned(&mut self, node: NodeId) {
-        let missed = self.missed(node);
-        self.faults.node_returned(node, missed);
-        self.presence[&node].set_absent(false);
+    /// Runs `change`, which injects or heals a fault. That blocks this thread, so another runs the open calls
+    /// of the clients in the meantime.
+    pub(super) fn change_faults<T>(
+        &mut self,
+        change: impl FnOnce(&mut LiveWorld) -> Result<T, WorldError>,
+    ) -> Result<T, WorldError> {
+        let _clients = self.clients.run_in_thread()?;
+        self.await_power_failures()?;
+        let result = change(self)?;
+        // Client programs may read a node's data folder, and would mistake an unmounted disk for an empty one.
+        if self
+            .config
+            .program
+            .as_ref()
+            .is_some_and(|program| matches!(program.client, ClientProtocol::Command(_)))
+        {
+            self.await_power_failures()?;
+        }
+        Ok(result)
+    }
+
+    pub(super) fn begin_fault(&mut self, id: FaultId, disruption: &Disruption) -> Result<(), WorldError> {
+        check_fault(&self.config, &self.nodes, disruption)?;
+        self.advance_backends();
+        let is_alone = !self.faults.is_active();
+        for backend in self.backends.iter_mut() {
+            backend.before_fault(&mut self.nodes, id, disruption, is_alone)?;
+        }
+        self.operations.witnesses.begin(
+            id,
+            disruption,
+            &self.faults,
+            &self.nodes,
+            &self.backends,
+            &self.network,
+        );
+        self.operations.custom.interrupt(disruption.kind());
+        FaultRecord::inject(self, id, disruption)?;
+        self.backends.iter_mut().try_for_each(|backend| backend.after_fault(&mut self.nodes, id, disruption))
+    }
+
+    /// Completes the power failures of the latest fault.
+    pub(super) fn await_power_failures(&mut self) -> Result<(), WorldError> {
+        let (fault, lost_bytes) = self.backends.programs.disks.await_power_failures()?;
+        self.faults.add_lost_bytes(fault, lost_bytes);
+        Ok(())
     }
 
     /// Checks that no fault is active and every node serves.
     pub(super) fn verify_recovered(&mut self) -> Result<(), WorldError> {
         self.faults.verify_healed()?;
+        self.network.verify_healed()?;
         let not_healed = |what: String| Err(WorldError::NotHealed(what));
-        if !self.fabric.is_clear() {
-            return not_healed("a rule is still active on some links".to_owned());
+        while self.operations.custom.is_healing() || self.nodes.iter().any(|node| node.stopped_by().is_some())
+        {
+            self.pump(self.now() + SETTING_TIMEOUT);
         }
-        if !self.fabric.is_running() {
-            return not_healed("the network has stopped forwarding messages".to_owned());
-        }
-        while self.commands.is_healing() || self.states.values().any(|state| state.stopping.is_some()) {
-            self.pump(self.clock.now() + SETTING_TIMEOUT);
-        }
-        if let Some(failure) = self.commands.failures.first() {
+        if let Some(failure) = self.operations.custom.failure() {
             return not_healed(failure.clone());
         }
         // Wait until each node is ready or is killed for missing its deadline.
-        let mut starting = self.nodes.clone();
+        let mut starting = self.nodes.ids().to_vec();
         loop {
-            starting.retain(|node| self.is_coming_back(*node));
+            starting.retain(|node| self.starts.is_coming_back(&self.nodes, &self.backends, *node));
             // Return early, so that the interpreter can restart the program that has exited. The other nodes
             // may need it to get ready.
             if self.events.iter().any(|event| matches!(event, Event::Exit { exit, .. } if !exit.restarts))
-                || self.pods.unexcused_exits > 0
+                || self.backends.iter().any(|backend| backend.has_open_exit())
             {
                 return not_healed("a program has exited".to_owned());
             }
             if starting.is_empty() {
                 break;
             }
-            self.pump(self.clock.now() + SETTING_TIMEOUT);
+            self.pump(self.now() + SETTING_TIMEOUT);
         }
         if let Some(node) = self.ping(self.config.ready_timeout).first() {
             return Err(WorldError::Node { node: *node, reason: "it does not answer".to_owned() });
         }
-        for state in self.states.values() {
-            let lifecycle = &state.lifecycle;
-            if lifecycle.is_killed() && state.membership.has_left() {
-                continue;
-            }
-            let problem = if lifecycle.is_alive() && state.has_lost_control {
-                "is being ended by the harness"
-            } else if let Some(problem) = lifecycle.problem() {
-                problem
-            } else if lifecycle.is_ready() && state.orders.is_clock_wrong() {
-                "its clock is wrong"
-            } else {
-                continue;
-            };
-            return not_healed(format!("{}: {problem}", state.node));
-        }
-        Ok(())
+        let problem = self.nodes.iter().find_map(|node| Some(format!("{}: {}", node.id, node.problem()?)));
+        problem.map_or(Ok(()), not_healed)
     }
 }

@@ -114,7 +114,11 @@ impl<P: Ports> Forwarder<P> {
         // Notify the world while the tracker is locked, so that no notice is sent after its breakpoint was
         // removed. If the channel is full, release the message.
         if let Some((node, point)) = tracker.reached.take()
-            && self.shared.notices.try_send(Notice::Message(node, Box::new(point))).is_err()
+            && self
+                .shared
+                .notices
+                .try_send(Notice::Held(node, Box::new(rashomon_core::Point::Message(point))))
+                .is_err()
         {
             tracker.set_breakpoints(now, &[]);
         }

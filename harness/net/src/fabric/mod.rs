@@ -107,8 +107,6 @@ pub struct Fabric {
 /// The settings of a fabric.
 #[derive(Debug)]
 pub struct Settings {
-    /// Which nodes are unavailable because of a fault.
-    pub presence: Arc<BTreeMap<NodeId, Presence>>,
     /// The seed for the addresses, if they must differ from those of other runs.
     pub addresses: Seed,
     /// The seed for the random decisions of the switch, such as which messages are lost.
@@ -142,7 +140,7 @@ pub struct Traffic {
 }
 
 /// Starts the thread that owns the namespaces of a node or of the clients.
-pub fn machine(kind: FabricKind, name: String) -> io::Result<Machine> {
+pub(crate) fn machine(kind: FabricKind, name: String) -> io::Result<Machine> {
     let isolation = match kind {
         FabricKind::Loopback => Isolation::None,
         FabricKind::Tun => Isolation::PidNamespace,
@@ -151,24 +149,15 @@ pub fn machine(kind: FabricKind, name: String) -> io::Result<Machine> {
 }
 
 /// Connects the machines of nodes and clients, and starts to forward messages.
-pub fn connect(
+pub(crate) fn connect(
     kind: FabricKind,
     machines: &BTreeMap<NodeId, Machine>,
     clients: &Arc<Machine>,
+    presence: Arc<BTreeMap<NodeId, Presence>>,
     settings: Settings,
 ) -> io::Result<Fabric> {
-    let Settings {
-        presence,
-        addresses,
-        decisions,
-        clock,
-        tracer,
-        trap,
-        packets,
-        tracker,
-        notices,
-        tcp_retries,
-    } = settings;
+    let Settings { addresses, decisions, clock, tracer, trap, packets, tracker, notices, tcp_retries } =
+        settings;
     let shared = Arc::new(Shared {
         switch: Mutex::new(Switch::new(decisions)),
         presence,

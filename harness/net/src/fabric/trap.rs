@@ -45,7 +45,10 @@ impl FrameTrap {
             Passage::Drop => Some(Route::Drop),
             Passage::Held => None,
             Passage::Reached(node, point) => {
-                if notices.try_send(Notice::Message(node, Box::new(point))).is_err() {
+                if notices
+                    .try_send(Notice::Held(node, Box::new(rashomon_core::Point::Message(point))))
+                    .is_err()
+                {
                     self.set_breakpoints(&[]);
                 }
                 None

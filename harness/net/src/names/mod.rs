@@ -16,6 +16,7 @@ use std::path::Path;
 use rashomon_linux::mount::mount_private;
 use rashomon_linux::namespace;
 use rashomon_process::logging::OrLog;
+use rashomon_system_file::NodeContext;
 use rustix::mount::{UnmountFlags, mount_bind, unmount};
 
 pub use dns::Server;
@@ -29,8 +30,14 @@ pub const RESOLV_CONF: &str = "nameserver 127.0.0.11\noptions ndots:0\n";
 pub struct Names(BTreeMap<Ipv4Addr, Vec<String>>);
 
 impl Names {
-    /// Adds names for an address.
-    pub fn add(&mut self, address: Ipv4Addr, names: impl IntoIterator<Item = String>) {
+    /// The names of these nodes.
+    pub fn of<'a>(nodes: impl Iterator<Item = NodeContext<'a>>) -> Names {
+        let mut names = Names::default();
+        nodes.for_each(|context| names.add(context.addresses[&context.node], context.names()));
+        names
+    }
+
+    fn add(&mut self, address: Ipv4Addr, names: impl IntoIterator<Item = String>) {
         let own = self.0.entry(address).or_default();
         for name in names.into_iter().map(|name| name.to_ascii_lowercase()) {
             if !own.contains(&name) {

@@ -27,11 +27,14 @@ const DOWN: &str = "the node was down";
 
 /// A handle to the trace of one run.
 #[derive(Clone, Debug)]
-pub struct Tracer(Option<Arc<Shared>>);
+pub struct Tracer {
+    clock: Clock,
+    /// `None` if nothing is recorded.
+    shared: Option<Arc<Shared>>,
+}
 
 #[derive(Debug)]
 struct Shared {
-    clock: Clock,
     /// The reference system. Only its messages are traced with their content.
     system: Option<AnySystem>,
     queue: Mutex<Queue>,
@@ -64,23 +67,23 @@ pub struct Label {
 impl Tracer {
     /// The tracer of a run that starts now. `system` is `None` for an external program.
     pub fn new(system: Option<AnySystem>) -> Tracer {
-        let clock = Clock::starting_now();
-        Tracer(Some(Arc::new(Shared { clock, system, queue: Mutex::default(), sorter: Mutex::default() })))
+        let shared = Shared { system, queue: Mutex::default(), sorter: Mutex::default() };
+        Tracer { shared: Some(Arc::new(shared)), ..Tracer::off() }
     }
 
-    /// A tracer that records nothing.
+    /// Like [`Tracer::new`], for a run that records nothing.
     pub fn off() -> Tracer {
-        Tracer(None)
+        Tracer { clock: Clock::starting_now(), shared: None }
     }
 
-    /// The clock for a world that starts now with this tracer.
+    /// The clock of the run.
     pub fn clock(&self) -> Clock {
-        self.0.as_ref().map_or_else(Clock::starting_now, |shared| shared.clock)
+        self.clock
     }
 
     /// Whether the messages and requests are those of a reference system, which are recorded whole.
     pub fn has_content(&self) -> bool {
-        self.0.as_ref().is_some_and(|shared| shared.system.is_some())
+        self.shared.as_ref().is_some_and(|shared| shared.system.is_some())
     }
 
     /// The number of the stretch that is being recorded, which changes after each gap. `None` while nothing
@@ -90,7 +93,7 @@ impl Tracer {
     }
 
     fn queue(&self) -> Option<MutexGuard<'_, Queue>> {
-        Some(self.0.as_ref()?.queue.lock().unwrap_or_else(PoisonError::into_inner))
+        Some(self.shared.as_ref()?.queue.lock().unwrap_or_else(PoisonError::into_inner))
     }
 
     /// Whether a frequent event of this name is worth building. If not, it counts as dropped.
@@ -145,9 +148,9 @@ impl Tracer {
 
     /// Removes the events whose order is settled, or else `all`, and returns them in order of time.
     pub fn take(&self, all: bool) -> Vec<TraceEvent> {
-        let Some(shared) = &self.0 else { return Vec::new() };
+        let Some(shared) = &self.shared else { return Vec::new() };
         let Sorter { recent, alive } = &mut *shared.sorter.lock().unwrap_or_else(PoisonError::into_inner);
-        let now = shared.clock.now();
+        let now = self.clock.now();
         let new = self.queue().map(|mut queue| {
             if all {
                 queue.end_gap(now);

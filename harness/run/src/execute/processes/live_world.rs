@@ -21,7 +21,7 @@ impl RunWorld for LiveWorld {
     }
 
     fn check(&self) -> Result<(), WorldError> {
-        self.check_disks().and_then(|()| self.check_jobs())
+        LiveWorld::check(self)
     }
 
     fn data_outside_disk(&mut self, node: NodeId) -> Option<DataOutside> {
@@ -32,7 +32,7 @@ impl RunWorld for LiveWorld {
 
     fn add_facts(&self, record: &mut Record) {
         add_log_findings(self.logs(), record);
-        record.notes.extend(self.pod_notes().map(|text| Note::new(NoteKind::Pods, text.clone())));
+        record.notes.extend(self.pod_notes().into_iter().map(|text| Note::new(NoteKind::Pods, text)));
         record.notes.extend(self.localhost_hints().into_iter().map(|hint| Note::new(NoteKind::Advice, hint)));
     }
 
