@@ -17,6 +17,12 @@ use rashomon_system_file::BackendCapabilities;
 use crate::impacts::Impacts;
 use crate::node::{Node, Nodes};
 
+/// The polling interval for background work that sends no notice when it ends, such as a command.
+pub const POLL: Duration = Duration::from_millis(5);
+
+/// The pause before a program that has exited is started again.
+pub const RESTART_DELAY: Duration = Duration::from_millis(200);
+
 /// The nodes that wait for their turn in a rolling restart, each with its fault.
 pub type Turns = VecDeque<(FaultId, NodeId)>;
 
@@ -116,8 +122,8 @@ pub trait NodeBackend: Debug + Send {
 
     // Work that goes on by itself.
 
-    /// Handles one piece of news about nodes that start and end without the harness. `None` if there is no
-    /// more. The world must apply the changes before it calls this again.
+    /// Handles one piece of news about nodes that start [by themselves](StartRule::ByItself). `None` if
+    /// there is no more. The world must apply the changes before it calls this again.
     fn follow(&mut self, _nodes: &mut Nodes, _impacts: &mut Impacts, _now: Situation) -> Option<Vec<Change>> {
         None
     }
@@ -162,9 +168,9 @@ pub trait NodeBackend: Debug + Send {
         Ok(0)
     }
 
-    /// Deletes the data of a node that is down.
-    fn wipe(&mut self, node: &Node) -> Result<(), WorldError> {
-        Err(WorldError::Node { node: node.id, reason: "it has no disk that can be wiped".to_owned() })
+    /// Deletes the data that a node which is down has on this machine.
+    fn wipe(&mut self, _node: &Node) -> Result<(), WorldError> {
+        Ok(())
     }
 
     /// Pauses the node's process. Returns false if there is none.

@@ -1,6 +1,6 @@
 //! Chooses the backend of each node.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use rashomon_core::NodeId;
@@ -17,7 +17,7 @@ use crate::programs::Programs;
 use crate::reference::ReferenceNodes;
 use crate::remote::{Hosts, Pods};
 
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 enum Kind {
     Reference,
     Program,
@@ -43,7 +43,7 @@ pub struct Backends {
     config: Arc<Config>,
     chosen: BTreeMap<NodeId, Kind>,
     /// The backends that take part in the run.
-    used: Vec<Kind>,
+    used: BTreeSet<Kind>,
     reference: ReferenceNodes,
     /// Also has what only programs have, such as crash points. In a reference system it has no node.
     pub programs: Programs,

@@ -71,7 +71,7 @@ pub struct Config {
     pub executable: PathBuf,
     /// How long a node may take to start, or to acknowledge a control message of the harness.
     pub ready_timeout: Duration,
-    /// Collects the trace.
+    /// Collects the trace. The time of the run counts from its creation.
     pub tracer: Tracer,
     /// The reference system and the roles of its nodes, so that faults can wait for its messages.
     pub reference: Option<(AnySystem, Roles)>,

@@ -28,18 +28,10 @@ mod remote;
 
 mod choice;
 
-pub use backend::{Change, Exit, Kill, NodeBackend, Situation, StartRule, Turns};
+pub use backend::{Change, Exit, Kill, NodeBackend, POLL, RESTART_DELAY, Situation, StartRule, Turns};
 pub use choice::Backends;
 pub use config::Config;
 pub use impacts::Impacts;
 pub use node::{LateStop, Node, Nodes};
 pub use programs::{Disks, Programs};
 pub use remote::check_fault;
-
-use std::time::Duration;
-
-/// The polling interval for background work that sends no notice when it ends, such as a command.
-pub const POLL: Duration = Duration::from_millis(5);
-
-/// The pause before a program that has exited is started again.
-pub const RESTART_DELAY: Duration = Duration::from_millis(200);

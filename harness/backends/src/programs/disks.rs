@@ -7,7 +7,8 @@ use std::sync::Arc;
 
 use rand::RngExt;
 use rashomon_core::{
-    Breakpoint, DataOutside, DiskKind, DurationRange, FaultId, NodeId, Point, Seed, Time, WorldError,
+    Breakpoint, DataOutside, DiskKind, Disruption, DurationRange, FaultId, NodeId, Point, Seed, Time,
+    WorldError,
 };
 use rashomon_disk::{Control, Crash};
 use rashomon_linux::namespace::own_mounts;
@@ -42,7 +43,7 @@ pub struct Disks {
     own: BTreeMap<NodeId, MountedDisk>,
     evidence: BTreeMap<NodeId, Evidence>,
     /// The fault that was injected last.
-    pub(super) latest_fault: FaultId,
+    latest_fault: FaultId,
     /// Whether a full disk has taken effect in this run.
     has_lacked_space: bool,
     /// Whether the files on the disks have yet to be copied at the end of the run.
@@ -300,9 +301,16 @@ impl Disks {
         Ok((self.latest_fault, lost_bytes))
     }
 
-    /// Begins a power failure of `{shared}` on ext4, before the targets are killed. They must include all its
-    /// users that run, or none.
-    pub(super) fn shut_down_shared(&self, nodes: &mut Nodes, targets: &[NodeId]) -> Result<(), WorldError> {
+    /// Must come right before the injection of any fault. If that is a power failure of `{shared}` on ext4,
+    /// it begins here, before the targets are killed. They must include all its users that run, or none.
+    pub fn before_fault(
+        &mut self,
+        nodes: &mut Nodes,
+        fault: FaultId,
+        disruption: &Disruption,
+    ) -> Result<(), WorldError> {
+        self.latest_fault = fault;
+        let Disruption::PowerOff { nodes: targets } = disruption else { return Ok(()) };
         let shared = targets.iter().find_map(|node| self.shared.disk_of(*node));
         if shared.is_none_or(|disk| disk.control.is_some()) {
             return Ok(());
@@ -312,8 +320,9 @@ impl Disks {
         self.shared.run(move |disk| disk.shut_down(seed)).map_err(doing("crashing the shared disk"))
     }
 
-    /// Makes `{shared}` lose power, if one of the targets that have just lost theirs uses it.
-    pub(super) fn power_off_shared(&mut self, nodes: &Nodes, targets: &[NodeId]) -> Result<(), WorldError> {
+    /// Makes `{shared}` lose power, if a fault has just cut the power of one of its users.
+    pub fn after_fault(&mut self, nodes: &Nodes, disruption: &Disruption) -> Result<(), WorldError> {
+        let Disruption::PowerOff { nodes: targets } = disruption else { return Ok(()) };
         if targets.iter().all(|node| self.shared.disk_of(*node).is_none()) {
             return Ok(());
         }

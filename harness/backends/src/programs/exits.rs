@@ -8,8 +8,7 @@ use rashomon_sandbox::node_process::NodeProcess;
 use rashomon_system_file::{NodeContext, Restart};
 
 use super::state::ProgramState;
-use crate::RESTART_DELAY;
-use crate::backend::Exit;
+use crate::backend::{Exit, RESTART_DELAY};
 use crate::node::Node;
 
 /// Whether a fault has asked the program to end, or has taken one of its processes.

@@ -19,7 +19,7 @@ use std::io;
 use std::sync::Arc;
 use std::time::Duration;
 
-use rashomon_core::{Counter, DataOutside, Disruption, Event, FaultId, NodeId, Time, TraceEvent, WorldError};
+use rashomon_core::{Counter, DataOutside, Event, FaultId, NodeId, Time, TraceEvent, WorldError};
 use rashomon_disk::{Control, Phase};
 use rashomon_linux::tree;
 use rashomon_net::Network;
@@ -37,8 +37,7 @@ use rashomon_sandbox::node_process::NodeProcess;
 use rashomon_sandbox::redactor::Redactor;
 use rashomon_system_file::{BackendCapabilities, CommandTemplate, NodeContext, secrets};
 
-use crate::POLL;
-use crate::backend::{Change, Exit, Kill, NodeBackend, Situation};
+use crate::backend::{Change, Exit, Kill, NodeBackend, POLL, Situation};
 use crate::config::Config;
 use crate::impacts::Impacts;
 use crate::local::{self, Supervised};
@@ -324,31 +323,5 @@ impl NodeBackend for Programs {
 
     fn was_throttled(&self, node: NodeId) -> bool {
         self.states[&node].throttle.took_effect()
-    }
-
-    fn before_fault(
-        &mut self,
-        nodes: &mut Nodes,
-        fault: FaultId,
-        disruption: &Disruption,
-        _: bool,
-    ) -> Result<(), WorldError> {
-        self.disks.latest_fault = fault;
-        if let Disruption::PowerOff { nodes: targets } = disruption {
-            self.disks.shut_down_shared(nodes, targets)?;
-        }
-        Ok(())
-    }
-
-    fn after_fault(
-        &mut self,
-        nodes: &mut Nodes,
-        _: FaultId,
-        disruption: &Disruption,
-    ) -> Result<(), WorldError> {
-        if let Disruption::PowerOff { nodes: targets } = disruption {
-            self.disks.power_off_shared(nodes, targets)?;
-        }
-        Ok(())
     }
 }

@@ -12,8 +12,9 @@ use rashomon_process::job::{Job, JobResult};
 use rashomon_remote::agent::{Agent, LEASE, Order, Target};
 use rashomon_remote::pods::{self, Latest, Pod};
 use rashomon_sandbox::command::Task;
+use rashomon_system_file::Launch;
 
-use crate::POLL;
+use crate::backend::POLL;
 use crate::config::Config;
 use crate::node::{Node, Nodes};
 
@@ -27,12 +28,8 @@ pub(super) enum Purpose {
 impl Purpose {
     /// The agent that injects this kind of fault, if there is one.
     fn of(kind: FaultKind) -> Option<Purpose> {
-        let purposes = [
-            (FaultKind::Kill, Purpose::Processes),
-            (FaultKind::Pause, Purpose::Processes),
-            (FaultKind::Partition, Purpose::Network),
-        ];
-        purposes.into_iter().find(|(other, _)| *other == kind).map(|(_, purpose)| purpose)
+        let purpose = if kind.is_link() { Purpose::Network } else { Purpose::Processes };
+        Launch::AGENT_FAULTS.contains(&kind).then_some(purpose)
     }
 }
 

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use rashomon_backends::{Change, Node, POLL, Situation};
+use rashomon_backends::{Change, Node, POLL, Situation, StartRule};
 use rashomon_core::{AnyProbe, Event, NodeId, Outcome, ProbeKind, ProbeRecord, Time, TraceEvent, World};
 use rashomon_process::clock::Clock;
 use rashomon_process::control::{Order, Report};
@@ -58,7 +58,9 @@ impl LiveWorld {
     /// Lets the backends do the work that is due, and applies what they have noticed.
     pub(super) fn advance_backends(&mut self) {
         let situation = self.situation();
-        loop {
+        while self.backends.iter().any(|backend| backend.start_rule() == StartRule::ByItself) {
+            // The last replies and reports of a process count before its end.
+            self.handle_notices();
             let (nodes, impacts) = (&mut self.nodes, &mut self.operations.impacts);
             let news = self.backends.iter_mut().find_map(|backend| backend.follow(nodes, impacts, situation));
             let Some(changes) = news else { break };

@@ -214,7 +214,9 @@ impl LiveWorld {
             &self.network,
         );
         self.operations.custom.interrupt(disruption.kind());
+        self.backends.programs.disks.before_fault(&mut self.nodes, id, disruption)?;
         FaultRecord::inject(self, id, disruption)?;
+        self.backends.programs.disks.after_fault(&self.nodes, disruption)?;
         self.backends.iter_mut().try_for_each(|backend| backend.after_fault(&mut self.nodes, id, disruption))
     }
 

@@ -9,22 +9,13 @@ use rashomon_process::machine::Machine;
 use rashomon_remote::pods::{self, Pod};
 
 use super::Pods;
-use super::node::PodNode;
+use super::node::{PodNode, Removal};
 use crate::backend::Turns;
 use crate::impacts::Impacts;
 use crate::node::Nodes;
 
 /// How long a refused eviction is repeated. A disruption budget learns late that a pod is ready again.
 const EVICTION_TIME: Duration = Duration::from_secs(15);
-
-/// A request to replace the pod of a node.
-#[derive(Debug)]
-pub(super) struct Removal {
-    pub(super) fault: FaultId,
-    pub(super) is_rollout: bool,
-    /// The call of the API. In a rollout, only the first node has it.
-    request: Option<Job<()>>,
-}
 
 impl PodNode {
     pub(super) fn evict(&mut self, machine: &Machine, fault: FaultId) {

@@ -84,7 +84,7 @@ impl Pods {
             situation: Situation::default(),
             exits: Exits::default(),
             latest_fault: FaultId(0),
-            changed: Time::ZERO,
+            changed: config.now(),
             warmed_up: None,
             time_to_replace: None,
             closing: Vec::new(),

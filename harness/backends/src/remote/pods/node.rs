@@ -5,9 +5,8 @@ use std::net::Ipv4Addr;
 use std::time::Duration;
 
 use rashomon_core::{FaultId, Time};
+use rashomon_process::job::Job;
 use rashomon_remote::pods::{Latest, Pod, PodLog};
-
-use super::evictions::Removal;
 
 #[derive(Debug)]
 pub(super) struct PodNode {
@@ -34,6 +33,15 @@ pub(super) struct Container {
     pub(super) id: String,
     pub(super) log: Option<PodLog>,
     pub(super) log_ended: Option<Time>,
+}
+
+/// A request to replace the pod of a node.
+#[derive(Debug)]
+pub(super) struct Removal {
+    pub(super) fault: FaultId,
+    pub(super) is_rollout: bool,
+    /// The call of the API. In a rollout, only the first node has it.
+    pub(super) request: Option<Job<()>>,
 }
 
 impl PodNode {
