@@ -124,3 +124,22 @@ impl Backends {
         task
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use crate::StartRule::{AfterDependencies, AtOnce, ByItself};
+    use crate::testing::{COMMAND, N1, N2, create, program};
+
+    #[test]
+    fn each_role_gets_its_own_backend_and_the_local_one_always_takes_part() {
+        let cases = [
+            (COMMAND, AfterDependencies, &[AfterDependencies, AtOnce][..]),
+            ("pods = 'app=db'", ByItself, &[AfterDependencies, AtOnce, ByItself]),
+        ];
+        for (keys, rule, used) in cases {
+            let (_, backends, ..) = create(Some(program(&format!("a.hosts = ['a']\nb = {{ {keys} }}"))));
+            assert_eq!([N1, N2].map(|node| backends.of(node).start_rule()), [AtOnce, rule]);
+            assert_eq!(backends.iter().map(|backend| backend.start_rule()).collect::<Vec<_>>(), used);
+        }
+    }
+}

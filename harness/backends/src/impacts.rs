@@ -47,3 +47,20 @@ impl Impacts {
         impact.held.push(call);
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn effects_count_only_between_the_first_begin_and_the_end() {
+        let (mut impacts, fault) = (Impacts::default(), FaultId(1));
+        for _ in 0..3 {
+            impacts.count(fault, Counter::Stops);
+            impacts.begin(fault);
+        }
+        assert_eq!(impacts.end(fault).counts.get(Counter::Stops), 2);
+        impacts.describe(fault, "late".to_owned());
+        assert!(impacts.is_empty());
+    }
+}

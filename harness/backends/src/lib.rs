@@ -28,6 +28,9 @@ mod remote;
 
 mod choice;
 
+#[cfg(test)]
+mod testing;
+
 pub use backend::{Change, Exit, Kill, NodeBackend, POLL, RESTART_DELAY, Situation, StartRule, Turns};
 pub use choice::Backends;
 pub use config::Config;

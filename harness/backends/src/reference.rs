@@ -152,3 +152,41 @@ impl NodeBackend for ReferenceNodes {
         node.orders.clock_uses()
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use std::fs;
+
+    use super::*;
+    use crate::testing::{N1, create};
+
+    #[test]
+    fn a_kill_loses_nothing_a_power_failure_only_unsynced_data_and_a_wipe_the_whole_log() {
+        // Says that 4 bytes of segment 1 are synced.
+        const SYNCED: &[u8] = b"RSHMNOT\x01\0\0\0\0\0\0\0\x01\0\0\0\0\0\0\0\x04\xbc\xf5\x28\x6b";
+        let (mut nodes, mut backends, _, _dir) = create(None);
+        let (node, backend) = (&mut nodes[N1], backends.of_mut(N1));
+        let log = node.dir.join("wal");
+        let segment = log.join("0000000000000001.wal");
+        fs::create_dir(&log).unwrap();
+        fs::write(log.join("synced"), SYNCED).unwrap();
+        fs::write(&segment, "safe, and at risk").unwrap();
+        assert_eq!(backend.crash_disk(node, false).unwrap(), 0);
+        assert!(backend.crash_disk(node, true).unwrap() > 0);
+        assert!(fs::read(segment).unwrap().starts_with(b"safe"));
+        backend.wipe(node).unwrap();
+        assert!(!log.exists());
+        backend.wipe(node).expect("a node without a log can be wiped too");
+    }
+
+    #[test]
+    fn only_a_restarted_node_is_asked_again_to_report_its_syncs() {
+        let (mut nodes, mut backends, _, _dir) = create(None);
+        backends.of_mut(N1).report_events(&mut nodes);
+        for orders in [1, 2] {
+            nodes[N1].startup.next_incarnation();
+            backends.of_mut(N1).handle_report(&mut nodes[N1], &Report::Ready);
+            assert_eq!(nodes[N1].orders.next_number(), orders + 1);
+        }
+    }
+}

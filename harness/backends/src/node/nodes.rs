@@ -179,3 +179,16 @@ impl IndexMut<NodeId> for Nodes {
         self.nodes.get_mut(&id).expect("the node is part of the run")
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use crate::testing::{N1, N2, N3, create, program};
+
+    #[test]
+    fn dependencies_include_indirect_ones_of_both_kinds() {
+        let mut program = program("a.hosts = ['a']\nb.hosts = ['b']\nc = { hosts = ['c'], after = ['b'] }");
+        program.roles[1].after_start.push(0);
+        let (nodes, ..) = create(Some(program));
+        assert_eq!([N1, N2, N3].map(|node| nodes.dependencies(node)), [vec![], vec![N1], vec![N1, N2]]);
+    }
+}

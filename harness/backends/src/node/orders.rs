@@ -89,3 +89,24 @@ impl Orders {
         self.is_clock_wrong
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_clock_that_is_set_while_the_node_is_down_is_used_once_by_its_next_process() {
+        let mut orders = Orders::default();
+        orders.set_clock(Time::ZERO, Vec::new());
+        orders.take_number();
+        assert!(!orders.are_pending(), "no process has got the order");
+        orders.configure();
+        let later = orders.take_number();
+        orders.record_sent(later);
+        assert_eq!(orders.clock_uses(), 0);
+        orders.acknowledge_configuration();
+        assert_eq!((orders.clock_uses(), orders.are_pending()), (1, true));
+        orders.record_done(later, ClockState::CORRECT);
+        assert_eq!((orders.clock_uses(), orders.are_pending()), (1, false));
+    }
+}

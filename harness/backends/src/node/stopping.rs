@@ -82,3 +82,34 @@ impl Node {
         self.stopping = None;
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use rashomon_process::lifecycle::ProcessState;
+
+    use super::*;
+    use crate::testing::{COMMAND, N1, create, exit, program};
+
+    const STOPPING: Stopping =
+        Stopping { fault: FaultId(1), signal: 15, timeout: None, sent: Time::ZERO, was_disturbed: false };
+
+    #[test]
+    fn another_fault_gives_a_stopping_program_its_full_time_again() {
+        let (mut nodes, ..) = create(None);
+        let at = |seconds| Time::ZERO + Duration::from_secs(seconds);
+        nodes[N1].stopping = Some(STOPPING);
+        for (seconds, has_other_fault) in [(1, true), (11, false), (20, false)] {
+            assert_eq!(nodes[N1].check_stop(at(seconds), has_other_fault), None, "after {seconds} s");
+        }
+        let late = LateStop { fault: FaultId(1), timeout: GRACE, is_promised: false };
+        assert_eq!(nodes[N1].check_stop(at(22), false), Some(late));
+    }
+
+    #[test]
+    fn a_program_that_was_asked_to_stop_starts_again_at_once_without_a_restart_policy() {
+        let (mut nodes, mut backends, ..) = create(Some(program(&format!("a = {{ {COMMAND} }}"))));
+        nodes[N1].stopping = Some(STOPPING);
+        let (next, _) = backends.of_mut(N1).exited(&mut nodes[N1], exit(0));
+        assert!(matches!(next, ProcessState::Exited(Time::ZERO)), "{next:?}");
+    }
+}

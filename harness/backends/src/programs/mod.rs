@@ -14,6 +14,9 @@ mod throttle;
 mod exits;
 mod faults;
 
+#[cfg(test)]
+mod tests;
+
 use std::collections::BTreeMap;
 use std::io;
 use std::sync::Arc;

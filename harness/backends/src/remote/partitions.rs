@@ -111,3 +111,25 @@ impl Partition {
         Ok(())
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::testing::{N1, N2, N3, create, program};
+
+    #[test]
+    fn a_receiver_blocks_the_current_addresses_of_its_senders() {
+        let (mut nodes, ..) = create(Some(program("a = { pods = 'app=a', count = 2 }\nb.hosts = ['b']")));
+        let ip = |host| IpAddr::from([10, 0, 0, host]);
+        let partition = Partition {
+            links: vec![Link { from: N2, to: N1 }, Link { from: N3, to: N1 }],
+            fixed: BTreeMap::from([(N3, vec![ip(3)])]),
+            ..Partition::default()
+        };
+        for pod in [ip(2), ip(4)] {
+            nodes[N2].sources = Some(vec![pod]);
+            assert_eq!(partition.sources(&nodes, N1), [pod, ip(3)]);
+        }
+        assert!(partition.sources(&nodes, N3).is_empty(), "the links have one direction");
+    }
+}

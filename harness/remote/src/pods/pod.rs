@@ -45,7 +45,7 @@ pub(super) fn elements(value: &Value) -> impl Iterator<Item = &Value> {
 
 impl Pod {
     /// Without a `container`, the node is the whole pod.
-    pub(super) fn new(json: Value, container: Option<&str>) -> Pod {
+    pub fn new(json: Value, container: Option<&str>) -> Pod {
         let pod = Pod { json: Arc::new(json), containers: Vec::new() };
         let all = || pod.container_names().map(str::to_owned).collect();
         Pod { containers: container.map_or_else(all, |name| vec![name.to_owned()]), ..pod }

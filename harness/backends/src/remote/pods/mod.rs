@@ -8,6 +8,9 @@ mod changes;
 mod exits;
 mod evictions;
 
+#[cfg(test)]
+mod tests;
+
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::Ipv4Addr;
 use std::sync::Arc;
