@@ -170,3 +170,21 @@ fn share(machine: &Machine, address: Ipv4Addr, ports: SharedPorts) -> io::Result
         set("ipv4/conf/eth0/route_localnet", "1")
     })
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_refused_port_gets_a_hint_only_if_another_node_has_it_and_was_never_reached() {
+        let at = |ports: &[u16]| ports.iter().map(|port| (Ipv4Addr::LOCALHOST, *port).into()).collect();
+        let (from, to) = (NodeId(1), NodeId(2));
+        // The node has opened port 1 itself later, has reached port 2 by its address, and nothing has port 4.
+        let caller = Localhost { tried: at(&[1, 2, 3, 4]), bound: at(&[1]), ..Localhost::default() };
+        let server = Localhost { bound: at(&[1, 2, 3]), ..Localhost::default() };
+        let machines = BTreeMap::from([(from, caller), (to, server)]);
+        let hints = Localhosts { machines, ..Localhosts::default() }.hints(&[(Link { from, to }, 2)]);
+        let [hint] = &hints[..] else { panic!("{hints:?}") };
+        assert!(hint.starts_with("n1 tried 127.0.0.1:3, but that port is open only on n2,"), "{hint}");
+    }
+}

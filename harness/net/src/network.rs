@@ -215,3 +215,48 @@ impl Network {
 fn unplugged(node: NodeId) -> FaultId {
     FaultId(u32::MAX - u32::from(node.0))
 }
+
+#[cfg(test)]
+mod tests {
+    use rashomon_core::Seed;
+    use rashomon_process::trace::Tracer;
+
+    use super::*;
+
+    const NODES: [NodeId; 2] = [NodeId(1), NodeId(2)];
+
+    fn loopback() -> Network {
+        let settings = Settings {
+            addresses: Seed(std::process::id().into()),
+            decisions: Seed(1),
+            clock: Tracer::off().clock(),
+            tracer: Tracer::off(),
+            trap: None,
+            packets: None,
+            tracker: None,
+            notices: tokio::sync::mpsc::channel(1).0,
+            tcp_retries: None,
+        };
+        Network::start(FabricKind::Loopback, &NODES, settings).unwrap().0
+    }
+
+    #[test]
+    fn the_network_is_healed_only_when_every_node_is_plugged_in_again() {
+        let network = loopback();
+        for node in NODES {
+            network.unplug(node, false);
+        }
+        for node in NODES {
+            assert!(matches!(network.verify_healed(), Err(WorldError::NotHealed(_))));
+            network.plug_in(node);
+        }
+        network.verify_healed().unwrap();
+    }
+
+    #[test]
+    fn loopback_refuses_rules_for_the_links_of_clients() {
+        let (network, [from, to]) = (loopback(), NODES);
+        network.check_links(&[Link { from, to }]).unwrap();
+        assert!(network.check_links(&[Link { from, to }, Link { from, to: NodeId::CLIENTS }]).is_err());
+    }
+}

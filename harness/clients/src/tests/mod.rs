@@ -25,6 +25,7 @@ use tokio::sync::mpsc::{Receiver, channel};
 use crate::command::ClientEnvironment;
 use crate::pool::{AnyServer, ClientPool};
 
+mod clients;
 mod command;
 mod http;
 mod postgres;
