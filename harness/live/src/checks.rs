@@ -218,3 +218,36 @@ pub(crate) fn health_condition(context: NodeContext<'_>) -> Option<NodeCondition
         None => context.container()?.health_command().map(NodeCondition::Command),
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use std::cell::RefCell;
+
+    use super::*;
+
+    /// A check with these results, which is cancelled during the last one.
+    fn scripted(results: &'static [Result<(), &str>]) -> Check {
+        let results = RefCell::new(results.iter());
+        Box::new(move |cancelled| {
+            let mut results = results.borrow_mut();
+            cancelled.store(results.len() == 1, Ordering::Relaxed);
+            // Skips the pause before the next check.
+            std::thread::current().unpark();
+            results.next().unwrap().map_err(Reason::from)
+        })
+    }
+
+    #[test]
+    fn a_cancelled_wait_reports_the_last_check_that_was_not_cut_short() {
+        let check = scripted(&[Err("refused"), Err("status 503"), Err("cancelled")]);
+        assert_eq!(await_success(&check, &AtomicBool::new(false)), Err("status 503".to_owned()));
+    }
+
+    #[test]
+    fn only_changes_are_reported_and_a_cancelled_check_is_none() {
+        let check = scripted(&[Err("no"), Ok(()), Ok(()), Err("no"), Ok(()), Err("cancelled")]);
+        let reports = RefCell::new(Vec::new());
+        report_changes(&check, &AtomicBool::new(false), |passes| reports.borrow_mut().push(passes));
+        assert_eq!(reports.into_inner(), [true, false, true]);
+    }
+}

@@ -51,3 +51,31 @@ impl Leaders {
         self.leader = None;
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::testing::{N1, N2, N3, create, program};
+
+    /// The new leader after each claim.
+    fn leaders<const N: usize>(roles: &[&str], claims: [(NodeId, bool); N]) -> [Option<NodeId>; N] {
+        let ((nodes, ..), mut leaders) = (create(Some(program(roles))), Leaders::default());
+        claims.map(|(node, leads)| leaders.set_claim(&nodes, node, leads).map(|(leader, _)| leader))
+    }
+
+    #[test]
+    fn an_earlier_claim_counts_again_after_the_latest_unless_it_was_a_log_line() {
+        let claims = [(N1, true), (N1, true), (N2, true), (N2, false)];
+        assert_eq!(
+            leaders(&["count = 2\nleader = 'tcp://{ip}:81'"], claims),
+            [Some(N1), None, Some(N2), Some(N1)]
+        );
+        assert_eq!(leaders(&["count = 2\nleader.log = 'leads'"], claims), [Some(N1), None, Some(N2), None]);
+    }
+
+    #[test]
+    fn a_leader_of_another_group_does_not_take_over() {
+        let claims = [(N1, true), (N3, true), (N3, false)];
+        assert_eq!(leaders(&["count = 2", "count = 2"], claims), [Some(N1), Some(N3), None]);
+    }
+}

@@ -24,6 +24,9 @@ mod statistics;
 pub mod maelstrom;
 mod dispatch;
 
+#[cfg(test)]
+mod testing;
+
 pub use dispatch::run_subprocess;
 pub use statistics::Statistics;
 pub use world::LiveWorld;

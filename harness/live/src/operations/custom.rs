@@ -234,3 +234,34 @@ fn task(fault: &CustomFault, command: &CommandTemplate, node: &Node, backends: &
     task.line = context.command_as(command, fault.user.as_ref());
     task
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::testing::{N1, create, program};
+
+    #[test]
+    fn another_fault_excuses_a_failed_start_unless_the_command_has_only_failed_alone() {
+        let (nodes, _, config, _dir) = create(Some(program(&["[faults.flush]\nstart = 'sh'"])));
+        let mut faults = CustomFaults::new(&config);
+        let counts = |(is_interrupted, succeeds)| {
+            let (id, mut impacts) = (FaultId(1), Impacts::default());
+            let mut command = ActiveCommand {
+                id,
+                node: N1,
+                fault: Arc::clone(&config.program.as_ref().unwrap().faults[0]),
+                stage: Stage::Active,
+                has_started: false,
+                is_interrupted,
+                is_ending: false,
+                entry: None,
+            };
+            let result = if succeeds { Ok(String::new()) } else { Err("failed".to_owned()) };
+            impacts.begin(id);
+            faults.record_start(&mut command, &nodes[N1], result, &mut impacts);
+            impacts.end(id).counts.get(Counter::Commands)
+        };
+        let (interrupted, fails, succeeds) = ((true, false), (false, false), (false, true));
+        assert_eq!([interrupted, fails, interrupted, succeeds, interrupted].map(counts), [1, 0, 0, 1, 1]);
+    }
+}

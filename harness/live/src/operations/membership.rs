@@ -104,3 +104,21 @@ fn start(node: &Node, backends: &Backends, joins: bool) -> Job {
             .map_err(|error| error.to_string())
     })
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::testing::{N1, N2, create, program};
+
+    #[test]
+    fn only_a_change_of_a_node_of_a_program_is_taken_over() {
+        let accepts = |program, node| {
+            let call = Call::new(1, vec![N1], MembershipChange::Remove(node).body());
+            let mut changes = MembershipChanges::default();
+            (changes.accept(&call, &create(program).0), changes.is_busy())
+        };
+        assert_eq!(accepts(Some(program(&[""])), N1), (true, true));
+        assert_eq!(accepts(Some(program(&[""])), N2), (false, false));
+        assert_eq!(accepts(None, N1), (false, false));
+    }
+}

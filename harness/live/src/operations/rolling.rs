@@ -71,3 +71,28 @@ impl RollingRestarts {
         Some((fault, node))
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::testing::{N1, N2, create, program, serve};
+
+    #[test]
+    fn the_next_node_is_stopped_only_when_the_last_has_served_for_a_while() {
+        let (mut nodes, mut backends, ..) = create(Some(program(&["count = 2"])));
+        let (mut rolling, fault) = (RollingRestarts::default(), FaultId(1));
+        rolling.add(fault, N1);
+        rolling.add(fault, N2);
+        let mut advance = |pauses: u32, nodes: &mut Nodes| {
+            rolling.advance(Time::ZERO + PAUSE * pauses, nodes, &mut backends, &mut Impacts::default())
+        };
+        assert_eq!(advance(0, &mut nodes), None, "a node that is down keeps its turn");
+        nodes.iter_mut().for_each(serve);
+        assert_eq!(advance(0, &mut nodes), Some((fault, N1)));
+        nodes[N1].lifecycle.keep_down();
+        assert_eq!(advance(5, &mut nodes), None);
+        serve(&mut nodes[N1]);
+        assert_eq!([6, 7].map(|pauses| advance(pauses, &mut nodes)), [None, Some((fault, N2))]);
+        assert!(rolling.is_in_progress(fault), "the last node is not back yet");
+    }
+}

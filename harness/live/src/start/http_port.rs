@@ -122,7 +122,10 @@ fn best_port(ports: &[u16], replies: &Replies) -> Option<u16> {
 
 #[cfg(test)]
 mod tests {
+    use rashomon_core::ActiveClock;
+
     use super::*;
+    use crate::testing::{N1, N2, create, program};
 
     #[test]
     fn any_status_shows_http_but_a_bad_request_is_the_last_choice() {
@@ -131,5 +134,23 @@ mod tests {
         assert_eq!(best_port(&[1, 2, 3, 4], &replies), Some(3));
         assert_eq!(best_port(&[1, 2], &replies), Some(2));
         assert_eq!(best_port(&[1, 5], &replies), None);
+    }
+
+    #[test]
+    fn a_second_choice_is_taken_only_when_the_time_is_up() {
+        let mut program = program(&["", ""]);
+        program.roles[1].timeout = Duration::ZERO;
+        let (nodes, ..) = create(Some(program));
+        // A clock stands still until its start.
+        let clock = serde_json::from_value(u64::MAX.into()).unwrap();
+        let progress = Progress::new(clock, ActiveClock::default());
+        let mut search = HttpPortSearch { ports: vec![80, 9090], ..HttpPortSearch::default() };
+        let ends =
+            |search: &mut HttpPortSearch| [N1, N2].map(|node| search.end_round(&nodes[node], &progress));
+        assert!(matches!(ends(&mut search), [None, Some(Err(_))]));
+        search.add_reply(9090, Ok(200));
+        assert_eq!(ends(&mut search), [None, Some(Ok(9090))]);
+        search.add_reply(80, Ok(404));
+        assert_eq!(ends(&mut search), [Some(Ok(80)), Some(Ok(80))]);
     }
 }

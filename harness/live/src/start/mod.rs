@@ -131,3 +131,51 @@ pub(crate) fn absent_dependency(
     let needed = nodes.dependencies(node).into_iter().chain(called);
     needed.filter_map(|other| nodes.get(other)).find(is_away).and_then(role)
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::testing::{N1, N2, N3, create, program, serve, start};
+
+    #[test]
+    fn a_first_start_waits_for_the_readiness_of_after_but_only_for_the_start_of_after_start() {
+        let mut program = program(&["after = ['c']", "", ""]);
+        program.roles[1].after_start.push(2);
+        let (mut nodes, backends, ..) = create(Some(program));
+        let mut starts = Starts::new(Duration::ZERO);
+        starts.begin(&nodes, &backends);
+        assert_eq!([(); 3].map(|()| starts.take_unblocked(&nodes)), [Some(N3), Some(N2), None]);
+        serve(&mut nodes[N3]);
+        assert_eq!(starts.take_unblocked(&nodes), Some(N1));
+    }
+
+    #[test]
+    fn a_returning_node_waits_for_a_dependency_that_comes_back_but_not_for_one_that_stays_down() {
+        let (mut nodes, backends, ..) = create(Some(program(&["", "after = ['a']"])));
+        let mut starts = Starts::new(Duration::ZERO);
+        starts.add_returning(N2);
+        assert_eq!(starts.take_returning(&nodes, &backends), Some(N2));
+
+        starts.add_returning(N2);
+        starts.add_returning(N1);
+        assert_eq!(starts.take_returning(&nodes, &backends), Some(N1));
+        start(&mut nodes[N1]);
+        assert_eq!(starts.take_returning(&nodes, &backends), None);
+        nodes[N1].mark_ready(Time::ZERO);
+        assert_eq!(starts.take_returning(&nodes, &backends), Some(N2));
+    }
+
+    #[test]
+    fn a_called_node_of_another_role_is_absent_until_some_time_after_its_restart() {
+        let (mut nodes, ..) = create(Some(program(&["count = 2", ""])));
+        let calls = [N2, N3, NodeId::CLIENTS].map(|to| (Link { from: N1, to }, 80));
+        let absent = |nodes: &Nodes, is_cut, now| absent_dependency(nodes, N1, &calls, is_cut, now);
+        assert_eq!(absent(&nodes, false, Time::ZERO).as_deref(), Some("b"));
+        serve(&mut nodes[N3]);
+        assert_eq!(absent(&nodes, false, Time::ZERO), None);
+        assert!(absent(&nodes, true, Time::ZERO).is_some());
+        nodes[N3].startup.next_incarnation();
+        assert!(absent(&nodes, false, Time::ZERO).is_some());
+        assert_eq!(absent(&nodes, false, Time::ZERO + JUST_RETURNED), None);
+    }
+}
