@@ -84,6 +84,6 @@ pub fn log_result(path: &Path, clock: Clock, what: &str, result: &JobResult) {
         Ok(_) => tracing::info!("{what} succeeded"),
         Err(error) => tracing::warn!("{what} failed: {error}"),
     }
-    let entry = format!("{}{what}\n{text:.65000}", SUPERVISOR_PREFIX).trim_end().to_owned() + "\n";
+    let entry = format!("{SUPERVISOR_PREFIX}{what}\n{text:.65000}").trim_end().to_owned() + "\n";
     LogFile::append(path, Some(clock)).map(|mut file| file.write(entry.as_bytes())).or_log(path.display());
 }

@@ -1,4 +1,4 @@
-//! A run as JUnit XML.
+//! A run as `JUnit` XML.
 
 use rashomon_core::{Cause, Problem, Verdict};
 use rashomon_results::junit;

@@ -23,7 +23,7 @@ use crate::config::Config;
 #[derive(Debug)]
 pub struct Nodes {
     ids: Vec<NodeId>,
-    nodes: BTreeMap<NodeId, Node>,
+    by_id: BTreeMap<NodeId, Node>,
     /// The threads that read the output of processes that have ended.
     readers: Vec<JoinHandle<()>>,
 }
@@ -66,7 +66,7 @@ impl Nodes {
             };
             nodes.insert(id, node);
         }
-        Ok(Nodes { ids: nodes.keys().copied().collect(), nodes, readers: Vec::new() })
+        Ok(Nodes { ids: nodes.keys().copied().collect(), by_id: nodes, readers: Vec::new() })
     }
 
     /// The names of the nodes, in order.
@@ -81,17 +81,17 @@ impl Nodes {
 
     /// A node, unless the id is that of the clients or unknown.
     pub fn get(&self, id: NodeId) -> Option<&Node> {
-        self.nodes.get(&id)
+        self.by_id.get(&id)
     }
 
     /// The nodes, in order.
     pub fn iter(&self) -> impl Iterator<Item = &Node> + Clone {
-        self.nodes.values()
+        self.by_id.values()
     }
 
     /// The nodes, in order.
     pub fn iter_mut(&mut self) -> impl Iterator<Item = &mut Node> {
-        self.nodes.values_mut()
+        self.by_id.values_mut()
     }
 
     /// The [context](Node::context) of each node of a program.
@@ -143,7 +143,7 @@ impl Nodes {
 
     /// Kills all processes, at the end of the run.
     pub fn kill_all(&mut self) {
-        for mut process in self.nodes.values_mut().filter_map(|node| node.lifecycle.shut_down()) {
+        for mut process in self.by_id.values_mut().filter_map(|node| node.lifecycle.shut_down()) {
             // A process that cannot be killed ends with its machine.
             process.kill().or_log("killing a node");
             self.readers.extend(process.into_threads());
@@ -170,13 +170,13 @@ impl Index<NodeId> for Nodes {
     type Output = Node;
 
     fn index(&self, id: NodeId) -> &Node {
-        &self.nodes[&id]
+        &self.by_id[&id]
     }
 }
 
 impl IndexMut<NodeId> for Nodes {
     fn index_mut(&mut self, id: NodeId) -> &mut Node {
-        self.nodes.get_mut(&id).expect("the node is part of the run")
+        self.by_id.get_mut(&id).expect("the node is part of the run")
     }
 }
 

@@ -406,12 +406,11 @@ impl Disks {
 
     /// Begins to copy the files of a node that is about to start after a crash.
     pub(super) fn copy_after_crash(&mut self, node: &Node) -> io::Result<()> {
-        let files = match self.control(node.id) {
-            Some(_) => Files::Fuse(self.controls(node.id).cloned().collect()),
-            None => {
-                let disks = self.own.get(&node.id).into_iter().chain(self.shared.disk_of(node.id));
-                Files::Mounted(&node.machine, disks.map(|disk| disk.root.clone()).collect())
-            }
+        let files = if self.control(node.id).is_some() {
+            Files::Fuse(self.controls(node.id).cloned().collect())
+        } else {
+            let disks = self.own.get(&node.id).into_iter().chain(self.shared.disk_of(node.id));
+            Files::Mounted(&node.machine, disks.map(|disk| disk.root.clone()).collect())
         };
         let Some(evidence) = self.evidence.get_mut(&node.id) else { return Ok(()) };
         evidence.copy_after_crash(self.config.copies_data.then_some(files))

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use rashomon_backends::{Change, Node, POLL, Situation, StartRule};
+use rashomon_backends::{Change, Node, NodeBackend, POLL, Situation, StartRule};
 use rashomon_core::{AnyProbe, Event, NodeId, Outcome, ProbeKind, ProbeRecord, Time, TraceEvent, World};
 use rashomon_process::clock::Clock;
 use rashomon_process::control::{Order, Report};
@@ -24,7 +24,7 @@ impl LiveWorld {
     pub(super) fn pump(&mut self, until: Time) {
         self.launch_returning();
         self.network.observe_localhosts();
-        let intervals = self.backends.iter().filter_map(|backend| backend.poll_interval());
+        let intervals = self.backends.iter().filter_map(NodeBackend::poll_interval);
         let intervals = intervals.chain(self.operations.needs_polling(&self.nodes).then_some(POLL));
         let until = (self.nodes.iter().filter_map(|node| node.lifecycle.restart_at()))
             .chain(self.next_ready_by())
@@ -64,26 +64,29 @@ impl LiveWorld {
             let (nodes, impacts) = (&mut self.nodes, &mut self.operations.impacts);
             let news = self.backends.iter_mut().find_map(|backend| backend.follow(nodes, impacts, situation));
             let Some(changes) = news else { break };
-            changes.into_iter().for_each(|change| self.apply(change));
+            self.apply(changes);
         }
         let (nodes, impacts) = (&mut self.nodes, &mut self.operations.impacts);
         let changes = self.backends.iter_mut().flat_map(|backend| backend.advance(nodes, impacts, situation));
-        changes.collect::<Vec<_>>().into_iter().for_each(|change| self.apply(change));
+        let changes = changes.collect();
+        self.apply(changes);
     }
 
-    fn apply(&mut self, change: Change) {
-        match change {
-            Change::Runs(node) => self.launch(node).or_log("following a container"),
-            Change::Ready(node) => {
-                self.handle_report(node, self.nodes[node].startup.incarnation(), Report::Ready)
+    fn apply(&mut self, changes: Vec<Change>) {
+        for change in changes {
+            match change {
+                Change::Runs(node) => self.launch(node).or_log("following a container"),
+                Change::Ready(node) => {
+                    self.handle_report(node, self.nodes[node].startup.incarnation(), Report::Ready);
+                }
+                Change::Ended(node) => {
+                    self.handle_notices();
+                    self.process_ended(node);
+                }
+                Change::ContainerEnded => self.operations.witnesses.container_ended(),
+                Change::Moved(node) => self.clients.follow_move(node, self.nodes.contexts()),
+                Change::Event(event) => self.events.push_back(event),
             }
-            Change::Ended(node) => {
-                self.handle_notices();
-                self.process_ended(node);
-            }
-            Change::ContainerEnded => self.operations.witnesses.container_ended(),
-            Change::Moved(node) => self.clients.follow_move(node, self.nodes.contexts()),
-            Change::Event(event) => self.events.push_back(event),
         }
     }
 

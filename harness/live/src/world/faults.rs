@@ -4,7 +4,7 @@
 use std::time::Duration;
 
 use rashomon_adapters::ClientProtocol;
-use rashomon_backends::{Kill, StartRule, check_fault};
+use rashomon_backends::{Kill, NodeBackend, StartRule, check_fault};
 use rashomon_core::switch::LinkRule;
 use rashomon_core::{
     Disruption, DurationRange, EndCause, Event, FaultActions, FaultId, FaultKind, FaultRecord, Impact,
@@ -246,7 +246,7 @@ impl LiveWorld {
             // Return early, so that the interpreter can restart the program that has exited. The other nodes
             // may need it to get ready.
             if self.events.iter().any(|event| matches!(event, Event::Exit { exit, .. } if !exit.restarts))
-                || self.backends.iter().any(|backend| backend.has_open_exit())
+                || self.backends.iter().any(NodeBackend::has_open_exit)
             {
                 return not_healed("a program has exited".to_owned());
             }

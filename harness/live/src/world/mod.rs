@@ -23,7 +23,7 @@ use std::net::SocketAddrV4;
 use std::sync::Arc;
 use std::time::Duration;
 
-use rashomon_backends::{Backends, Config, Node, Nodes};
+use rashomon_backends::{Backends, Config, Node, NodeBackend, Nodes};
 use rashomon_clients::Clients;
 use rashomon_core::{
     ActiveClock, Background, Breakpoints, Call, Connections, DataOutside, Diagnostics, Disruption, Event,
@@ -131,7 +131,7 @@ impl LiveWorld {
 
     /// Notes about what has happened to pods, apart from faults and crashes.
     pub fn pod_notes(&self) -> Vec<String> {
-        self.backends.iter().flat_map(|backend| backend.notes()).collect()
+        self.backends.iter().flat_map(NodeBackend::notes).collect()
     }
 
     /// The findings in the output of each node. They are complete after [`shutdown`](Self::shutdown), even if

@@ -5,8 +5,8 @@ use rashomon_remote::pods::Pod;
 use serde_json::json;
 use tokio::sync::mpsc::channel;
 
-use super::evictions::Removal;
 use super::node::Container;
+use super::node::Removal;
 use super::*;
 use crate::testing::{N1, create, program};
 
