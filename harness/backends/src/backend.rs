@@ -58,7 +58,7 @@ pub trait NodeBackend: Debug + Send {
     /// Sees a report of the node's current process, before the world acts on it.
     fn handle_report(&mut self, _node: &mut Node, _report: &Report) {}
 
-    /// Is told that the node's process has ended, before the world reads its last reports.
+    /// Records that the node's process has ended. The world reads its last reports afterwards.
     fn mark_down(&mut self, _node: NodeId) {}
 
     /// Decides what follows when a process has ended by itself. Returns the next state of the node, and the
@@ -110,7 +110,7 @@ pub trait NodeBackend: Debug + Send {
         true
     }
 
-    /// Is told that the warm-up has ended.
+    /// Does what is due at the end of the warm-up.
     fn end_warm_up(&mut self, _nodes: &Nodes) -> Result<(), WorldError> {
         Ok(())
     }

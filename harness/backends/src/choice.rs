@@ -139,7 +139,7 @@ mod tests {
         for (keys, rule, used) in cases {
             let (_, backends, ..) = create(Some(program(&format!("a.hosts = ['a']\nb = {{ {keys} }}"))));
             assert_eq!([N1, N2].map(|node| backends.of(node).start_rule()), [AtOnce, rule]);
-            assert_eq!(backends.iter().map(|backend| backend.start_rule()).collect::<Vec<_>>(), used);
+            assert_eq!(backends.iter().map(NodeBackend::start_rule).collect::<Vec<_>>(), used);
         }
     }
 }

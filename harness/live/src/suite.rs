@@ -129,7 +129,7 @@ impl Suite {
         Ok(())
     }
 
-    /// The result of the test, once it has ended. A `verify` that passes shows that the servers have answered.
+    /// The result of the test, once it has ended. A `verify` that passes counts as a reply of each server.
     pub(crate) fn take_result(&mut self, nodes: &mut Nodes) -> Option<TestResult> {
         let result = self.running.as_mut()?.1.result()?;
         let result =

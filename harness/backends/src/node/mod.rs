@@ -153,7 +153,8 @@ impl Node {
         }
     }
 
-    /// Asks its supervisor to send a signal to the main process of the program.
+    /// Asks its supervisor to send a signal to the main process of the program. The supervisor of a job
+    /// that has completed exits instead.
     pub fn signal(&mut self, signal: i32) {
         tracing::info!("sending signal {signal} to {}", self.id);
         self.order(|id| Order::Signal { id, signal });

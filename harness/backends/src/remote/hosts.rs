@@ -35,7 +35,7 @@ impl Hosts {
         }
     }
 
-    /// Tells the agents how to reach each host. The commands may name other nodes, whose addresses can change.
+    /// Sets how agents reach each host. The commands may name other nodes, whose addresses can change.
     fn update_sites(&mut self, nodes: &Nodes) {
         for context in nodes.contexts() {
             let Launch::Hosts(_, Some(control)) = &context.role().launch else { continue };

@@ -1,4 +1,4 @@
-//! The faults that go on in steps: stops, rolling restarts, the commands in `[faults]`, and `join` and `leave`.
+//! The faults that take several steps: stops, rolling restarts, custom faults, and `join` and `leave`.
 //!
 //! Clients run in the thread of the world, so nothing here waits. Each fault advances whenever the world
 //! handles events.

@@ -38,7 +38,7 @@ struct Witness {
 }
 
 impl Witnesses {
-    /// Begins to observe a fault that is about to be injected, if it needs that. `active` are the other faults.
+    /// Begins to observe a fault that is about to be injected, if it needs that. `active` has the others.
     pub(crate) fn begin(
         &mut self,
         id: FaultId,

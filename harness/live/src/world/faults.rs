@@ -186,7 +186,7 @@ impl LiveWorld {
         let _clients = self.clients.run_in_thread()?;
         self.await_power_failures()?;
         let result = change(self)?;
-        // Client programs may read a node's data folder, and would mistake an unmounted disk for an empty one.
+        // Client programs may read a node's data folder, and would take an unmounted disk for an empty one.
         if self
             .config
             .program

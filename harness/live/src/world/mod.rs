@@ -5,7 +5,7 @@
 //! | this one | implements [`World`], and ends the run |
 //! | `startup` | creates the parts, and waits for the first start of the cluster |
 //! | `events` | the event loop: passes on notices, and the changes that backends report |
-//! | `processes` | starts nodes, and tells all parts about the end of a process |
+//! | `processes` | starts nodes, and passes the end of a process to all parts |
 //! | `faults` | carries out each fault, with the parts that it needs |
 //! | `operational` | the same for the faults of operating a program |
 //! | `capabilities` | the optional traits of a world |

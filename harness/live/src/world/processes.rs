@@ -1,4 +1,4 @@
-//! Starts nodes, and tells all parts about the end of a process.
+//! Starts nodes, and passes the end of a process to all parts.
 
 use std::process::ExitStatus;
 

@@ -1,4 +1,4 @@
-//! Creates the parts, and waits for the first start of the cluster, which may take much longer than a restart.
+//! Creates the parts, and waits for the first start of the cluster.
 
 use std::collections::VecDeque;
 use std::io;

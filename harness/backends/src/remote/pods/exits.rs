@@ -108,8 +108,8 @@ impl Pods {
         self.closing.extend(log);
     }
 
-    /// Reports the end of any container once, unless it was asked for. `log` exists if the backend has seen the
-    /// container run.
+    /// Reports the end of any container once, unless it was asked for. `log` exists if the container was
+    /// seen to run.
     pub(super) fn report_end(&mut self, state: &mut Node, pod: &Pod, ended: &Ended, log: Option<&PodLog>) {
         let node = state.id;
         let is_of_node = pod.containers.contains(&ended.container);

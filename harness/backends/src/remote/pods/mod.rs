@@ -99,7 +99,7 @@ impl Pods {
         self.own.get_mut(&node).expect("the node is a pod")
     }
 
-    /// Tells each node whether its pod is about to end.
+    /// Marks the nodes whose pods are about to end.
     fn update_leaving(&self, nodes: &mut Nodes) {
         for (node, own) in &self.own {
             nodes[*node].is_leaving = own.is_leaving();
