@@ -128,6 +128,7 @@ impl Backends {
 #[cfg(test)]
 mod tests {
     use crate::StartRule::{AfterDependencies, AtOnce, ByItself};
+    use crate::backend::NodeBackend;
     use crate::testing::{COMMAND, N1, N2, create, program};
 
     #[test]
