@@ -9,6 +9,7 @@ use rashomon_core::switch::LinkRule;
 use rashomon_core::{Breakpoint, FabricKind, FaultId, Link, NodeId, Point, Time, WorldError};
 use rashomon_process::doing;
 use rashomon_process::job::Job;
+use rashomon_process::logging::OrLog;
 use rashomon_process::machine::Machine;
 use rashomon_system_file::NodeContext;
 
@@ -208,6 +209,15 @@ impl Network {
     /// Stops forwarding the published ports.
     pub fn close_ports(&mut self) {
         self.port_forwarder = None;
+    }
+}
+
+impl Drop for Network {
+    /// Closes the sockets of the fabric, before another run can claim their addresses.
+    fn drop(&mut self) {
+        if self.fabric.is_running() {
+            self.fabric.stop().or_log("stopping the network");
+        }
     }
 }
 

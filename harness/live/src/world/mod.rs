@@ -295,8 +295,5 @@ impl Drop for LiveWorld {
         self.operations.custom.heal_external(&self.nodes, &self.backends);
         self.end_processes();
         self.backends.programs.clean_up(&self.nodes);
-        if self.network.fabric.is_running() {
-            self.network.fabric.stop().or_log("stopping the network");
-        }
     }
 }
