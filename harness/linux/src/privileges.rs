@@ -16,6 +16,12 @@ pub fn is_privileged() -> bool {
     capabilities(None).is_ok_and(|sets| sets.effective.contains(needed))
 }
 
+/// Takes all capabilities from the calling thread, for good. Other threads keep theirs.
+pub fn drop_capabilities() -> io::Result<()> {
+    let none = CapabilitySet::empty();
+    Ok(set_capabilities(None, CapabilitySets { effective: none, permitted: none, inheritable: none })?)
+}
+
 /// Lets a command keep the capabilities of this process. Without root, executing a program drops them.
 pub fn keep_capabilities(command: &mut Command) {
     if geteuid().is_root() {

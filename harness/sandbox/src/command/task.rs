@@ -10,10 +10,12 @@ use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::mpsc::channel;
 use std::time::Duration;
 
 use rashomon_adapters::{beginning, secrets, split_command};
 use rashomon_core::{TestFailure, excerpt};
+use rashomon_linux::privileges::drop_capabilities;
 use rashomon_linux::{namespace, tree};
 use rashomon_process::logging::OrLog;
 use rashomon_process::stalls::Stopwatch;
@@ -23,6 +25,7 @@ use rustix::event::{PollFd, PollFlags, Timespec, poll};
 use rustix::fs::{FallocateFlags, MemfdFlags, fallocate, memfd_create};
 use rustix::io::Errno;
 use rustix::process::{Pid, PidfdFlags, pidfd_open};
+use rustix::thread::gettid;
 
 use crate::line::{CommandLine, PROGRAM_VARIABLE};
 use crate::messages::PipedProgram;
@@ -118,12 +121,24 @@ impl Task {
             |error: io::Error| TaskError::Input(format!("{} cannot get its input: {error}", self.place));
         let Capture(file) = Capture::new().map_err(failed)?;
         file.write_all_at(text.as_bytes(), 0).map_err(failed)?;
-        let replacement = format!("/proc/{}/fd/{}", std::process::id(), file.as_raw_fd());
-        let mut task = self.clone();
-        for word in &mut task.line.words {
-            *word = word.replace(&*path.to_string_lossy(), &replacement);
-        }
-        task.run(timeout, &AtomicBool::new(false))
+        // A command may open the descriptors only of a thread that has no more capabilities than it has. In a
+        // user namespace, the harness has all of them, and the command has none.
+        let (id_sender, id) = channel();
+        std::thread::scope(|scope| {
+            // The thread ends when this sender is dropped.
+            let (_sender, ended) = channel::<()>();
+            scope.spawn(move || {
+                drop(id_sender.send(drop_capabilities().map(|()| gettid().as_raw_pid())));
+                ended.recv()
+            });
+            let thread = id.recv().expect("the thread sends its id").map_err(failed)?;
+            let replacement = format!("/proc/{}/task/{thread}/fd/{}", std::process::id(), file.as_raw_fd());
+            let mut task = self.clone();
+            for word in &mut task.line.words {
+                *word = word.replace(&*path.to_string_lossy(), &replacement);
+            }
+            task.run(timeout, &AtomicBool::new(false))
+        })
     }
 
     /// Retries the command until it succeeds or `timeout` expires.
