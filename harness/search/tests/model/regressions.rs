@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use rashomon_core::Cause;
 
+use crate::disturbance::Disturbance;
 use crate::draw::{script_text, step};
 use crate::program::{Flaw, Layout, Program, Traits, Workload, millis, seconds};
 use crate::scenario::Scenario;
@@ -115,4 +116,16 @@ fn a_locked_key_is_found_although_its_errors_are_too_rare_to_decide() {
     let plan = format!("seed = 93\nrate = 3\nconcurrency = 7\nmixes.recorded = []\n{script}");
     let outcome = Scenario::new(program, &plan).run().assert_invalid("slow-recovery");
     assert!(outcome.verdict().problems.iter().any(|problem| problem.cause == Cause::Inconclusive));
+}
+
+#[test]
+fn a_write_that_ends_after_the_time_limit_gets_its_key_checked() {
+    let traits = Traits { exits_without_database: true, own_tests: true, ..Traits::default() };
+    let flaw = Some(Flaw::LockedKey);
+    let program = Program { layout: Layout::Balanced, workload: Workload::Register, traits, flaw };
+    let script = script_text(&[step(2, 2, "power-off", "db"), step(4, 3, "power-off", "api")], 6);
+    let scenario = Scenario::new(program, &format!("seed = 150\nrate = 20\nconcurrency = 8\n{script}"));
+    // The busy machine keeps the write open for longer.
+    let disturbance = Some(Disturbance::Busy { at: millis(10_368), length: seconds(14), factor: 7 });
+    Scenario { disturbance, ..scenario }.run().assert_invalid("slow-recovery");
 }

@@ -191,13 +191,13 @@ impl Interpreter<'_> {
         {
             self.reporter.record.stale_answers.add(result, 1);
         }
+        let is_sampled = self.recovery.timeline().is_some() || self.recovery.is_in_baseline() && has_served;
         if !self.clients.is_of_workload(completed.open.thread) {
             self.recovery.observe_own_request(completed, &mut self.clients);
-        } else if self.recovery.timeline().is_some() || self.recovery.is_in_baseline() && has_served {
+        } else if completed.open.is_varied || !is_sampled {
             // The baseline and a recovery are comparable only under the same mix.
-            if completed.open.is_varied {
-                return self.recovery.observe_request(completed, &[], &self.clients);
-            }
+            self.recovery.observe_request(completed, &[], &self.clients);
+        } else {
             let samples = self.clients.samples(completed);
             self.recovery.observe_request(completed, &samples, &self.clients);
             self.baseline.count_attempt(completed, self.workload().may_block(&completed.open.invocation));

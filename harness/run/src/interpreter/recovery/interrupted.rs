@@ -38,6 +38,8 @@ pub(super) struct InterruptedWrites {
     /// How many writes the latest fault has added.
     of_latest_fault: usize,
     max_per_fault: usize,
+    /// When the latest timeline with a fault ended. Writes that were open then may end without a timeline.
+    timeline_end: Option<Time>,
 }
 
 impl InterruptedWrites {
@@ -55,14 +57,29 @@ impl InterruptedWrites {
         self.of_latest_fault = 0;
     }
 
+    pub(super) fn observe_end(&mut self, timeline: &Timeline) {
+        if !timeline.faults.is_empty() {
+            self.timeline_end = Some(timeline.until);
+        }
+    }
+
     /// Remembers a write of the workload if its outcome is unknown, and forgets it when its key works again.
-    pub(super) fn observe(&mut self, completed: &Completed, timeline: &Timeline, workload: &dyn Workload) {
+    pub(super) fn observe(
+        &mut self,
+        completed: &Completed,
+        timeline: Option<&Timeline>,
+        workload: &dyn Workload,
+    ) {
         let Completed { open, op, is_success, .. } = completed;
-        if open.is_read || timeline.faults.is_empty() {
+        let may_have_met_fault = match timeline {
+            Some(timeline) => !timeline.faults.is_empty(),
+            None => self.timeline_end.is_some_and(|end| open.invoked <= end),
+        };
+        if open.is_read || !may_have_met_fault {
             return;
         }
         let is_covered = |(other, _): &(Invocation, _)| workload.covers(&open.invocation, other);
-        if open.is_write && *is_success && open.invoked >= timeline.healed {
+        if open.is_write && *is_success && timeline.is_some_and(|timeline| open.invoked >= timeline.healed) {
             self.writes.retain(|other| !is_covered(other));
         } else if op.kind == Kind::Info
             && self.of_latest_fault < self.max_per_fault

@@ -317,7 +317,9 @@ impl<'a> Recovery<'a> {
 
     fn end_timeline(&mut self) -> Option<EndedTimeline> {
         self.backlog.end_settling();
-        self.open.take()?.end(self.is_enforced() || self.check.is_some())
+        let open = self.open.take()?;
+        self.interrupted.observe_end(&open.timeline);
+        open.end(self.is_enforced() || self.check.is_some())
     }
 
     /// The recovery from the latest fault, as it was last judged.

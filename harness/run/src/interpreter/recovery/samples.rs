@@ -18,9 +18,13 @@ impl Recovery<'_> {
         samples: &[(Signal, SampleResult)],
         clients: &Clients<'_>,
     ) {
+        self.interrupted.observe(
+            completed,
+            self.open.as_ref().map(|open| &open.timeline),
+            clients.workload(),
+        );
         let Some(open) = &mut self.open else { return };
         self.backlog.observe_workload(completed);
-        self.interrupted.observe(completed, &open.timeline, clients.workload());
         for (signal, result) in samples {
             open.add_request(signal, completed, *result);
         }

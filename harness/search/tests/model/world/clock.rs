@@ -72,7 +72,9 @@ impl ClusterClock {
     pub(super) fn convert(&self, mut event: Event) -> Event {
         // Nothing happens during a freeze, so an event at its active time belongs to its end.
         let convert = |time: &mut Time| {
-            *time = if *time == self.active_now() { self.now } else { self.to_wall(*time) };
+            let wall = if *time == self.active_now() { self.now } else { self.to_wall(*time) };
+            let freeze = self.stalls.iter().find(|stall| stall.is_long() && stall.from == wall);
+            *time = freeze.map_or(wall, |freeze| freeze.until.min(self.now));
         };
         match &mut event {
             Event::Probe { at: time, .. } | Event::Health { started: time, .. } => convert(time),
