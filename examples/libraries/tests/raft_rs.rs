@@ -66,5 +66,6 @@ fn a_forgotten_vote_is_found() {
 
 #[test]
 fn an_unreported_snapshot_is_found() {
-    violation(simulate::<RaftRsOverDatagrams>().bug("no-report-snapshot"));
+    // The bug needs a lost snapshot for a new member, which few seeds cause with their own choice of faults.
+    violation(simulate::<RaftRsOverDatagrams>().bug("no-report-snapshot").faults("membership,loss"));
 }

@@ -132,7 +132,7 @@ fn most_vacuous_seeds_become_valid_with_backoff() {
         check(&plan).is_vacuous()
     };
     let plans: Vec<Plan> =
-        (0..30).map(|seed| plan_of(seed, &flags).unwrap()).filter(is_vacuous_without).collect();
+        (0..200).map(|seed| plan_of(seed, &flags).unwrap()).filter(is_vacuous_without).collect();
     let valid = plans.iter().filter(|plan| check(plan).valid == Validity::Valid).count();
     assert!(2 * valid > plans.len(), "{valid} of {}", plans.len());
 }
