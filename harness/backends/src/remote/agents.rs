@@ -8,6 +8,7 @@ use std::sync::atomic::AtomicBool;
 use std::time::Instant;
 
 use rashomon_core::{Disruption, FaultKind, NodeId, WorldError};
+use rashomon_net::Network;
 use rashomon_process::job::{Job, JobResult};
 use rashomon_remote::agent::{Agent, LEASE, Order, Target};
 use rashomon_remote::pods::{self, Latest, Pod};
@@ -224,6 +225,15 @@ impl Agents {
         Ok(has_processes)
     }
 
+    /// Pauses the processes of a node. Returns false if it has none.
+    pub(super) fn pause(&mut self, node: &Node, network: &Network) -> Result<bool, WorldError> {
+        let is_paused = self.hold(node, false)?;
+        if is_paused {
+            mark_absent(network, node.id);
+        }
+        Ok(is_paused)
+    }
+
     /// Holds those of the targets that are its nodes, in order to kill them.
     pub(super) fn freeze(&mut self, nodes: &Nodes, targets: &[NodeId]) -> Result<(), WorldError> {
         targets.iter().try_for_each(|node| self.hold(&nodes[*node], true).map(drop))
@@ -242,6 +252,12 @@ impl Agents {
             agent.send(&Order::Release);
         }
     }
+}
+
+/// Counts a node as needed during its fault, because the messages of its peers cannot be seen.
+pub(super) fn mark_absent(network: &Network, node: NodeId) {
+    network.presence(node).set_absent(true);
+    network.presence(node).message_arrives();
 }
 
 fn is_fault_target(node: &Node) -> bool {

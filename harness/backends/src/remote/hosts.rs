@@ -11,9 +11,9 @@ use rashomon_sandbox::command::{Processes, Task};
 use rashomon_sandbox::context::NodeCommands;
 use rashomon_system_file::{BackendCapabilities, Launch};
 
-use super::agents::{Agents, Purpose, Site};
+use super::agents::{Agents, Purpose, Site, mark_absent};
+use super::attach;
 use super::partitions::Partitions;
-use super::{attach, mark_absent};
 use crate::backend::{Change, Kill, NodeBackend, Situation, StartRule};
 use crate::config::Config;
 use crate::impacts::Impacts;
@@ -104,11 +104,7 @@ impl NodeBackend for Hosts {
     }
 
     fn pause(&mut self, node: &Node, network: &Network) -> Result<bool, WorldError> {
-        let is_paused = self.agents.hold(node, false)?;
-        if is_paused {
-            mark_absent(network, node.id);
-        }
-        Ok(is_paused)
+        self.agents.pause(node, network)
     }
 
     fn resume(&mut self, node: &Node) -> Result<(), WorldError> {

@@ -13,8 +13,7 @@ pub(crate) use pods::Pods;
 
 use std::time::Duration;
 
-use rashomon_core::{Disruption, NodeId, TraceEvent, WorldError};
-use rashomon_net::Network;
+use rashomon_core::{Disruption, TraceEvent, WorldError};
 use rashomon_process::doing;
 
 use crate::config::Config;
@@ -44,10 +43,4 @@ fn attach(config: &Config, node: &mut Node, timeout: Duration) {
     });
     node.lifecycle.attach_external(node.deadline(timeout));
     node.startup.begin(now);
-}
-
-/// Counts a node as needed during its fault, because the messages of its peers cannot be seen.
-fn mark_absent(network: &Network, node: NodeId) {
-    network.presence(node).set_absent(true);
-    network.presence(node).message_arrives();
 }

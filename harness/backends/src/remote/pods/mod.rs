@@ -26,9 +26,9 @@ use rashomon_remote::pods::{PodLog, Watch};
 use rashomon_sandbox::command::{Processes, Task};
 use rashomon_system_file::BackendCapabilities;
 
-use super::agents::Agents;
+use super::agents::{Agents, mark_absent};
+use super::attach;
 use super::partitions::Partitions;
-use super::{attach, mark_absent};
 use crate::backend::{Change, Kill, NodeBackend, Situation, StartRule, Turns};
 use crate::config::Config;
 use crate::impacts::Impacts;
@@ -258,11 +258,7 @@ impl NodeBackend for Pods {
     }
 
     fn pause(&mut self, node: &Node, network: &Network) -> Result<bool, WorldError> {
-        let is_paused = self.agents.hold(node, false)?;
-        if is_paused {
-            mark_absent(network, node.id);
-        }
-        Ok(is_paused)
+        self.agents.pause(node, network)
     }
 
     fn resume(&mut self, node: &Node) -> Result<(), WorldError> {
