@@ -47,7 +47,6 @@ pub mod consistency;
 pub mod durability;
 pub mod echo;
 pub mod process_crash;
-pub mod recovery;
 pub mod stats;
 
 mod check;

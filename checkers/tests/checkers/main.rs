@@ -48,7 +48,6 @@ mod oracle;
 mod progress;
 mod queues;
 mod records;
-mod recovery;
 mod registry;
 mod sentences;
 mod set_oracle;

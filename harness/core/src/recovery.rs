@@ -1,6 +1,6 @@
 //! The evidence from which a recovery is judged.
 //!
-//! A run records a [`Timeline`] from each fault to the next. It holds all that `rashomon_checkers::recovery`
+//! A run records a [`Timeline`] from each fault to the next. It holds all that `rashomon_verdict::recovery`
 //! needs, so a stored timeline can be judged again without running anything.
 
 use std::borrow::Cow;
@@ -33,7 +33,7 @@ pub enum Signal {
     /// first fault.
     Requests,
     /// The same requests, of which only those with this kind of error count as failed. So errors of the
-    /// baseline excuse only errors of their own kind.
+    /// baseline allow only errors of their own kind.
     Errors(ReasonKind),
     /// The node passes its own health check.
     Health(NodeId),
@@ -209,25 +209,6 @@ pub struct Limits {
 }
 
 impl Limits {
-    /// The usual [`window`](Limits::window).
-    pub const WINDOW: u64 = 40;
-
-    /// The usual limits for this recovery timeout.
-    pub fn new(timeout: Duration) -> Limits {
-        Limits {
-            timeout,
-            settle: Duration::ZERO,
-            min_failure: timeout / 4,
-            window: Limits::WINDOW,
-            sampling_time: Duration::from_secs(5),
-        }
-    }
-
-    /// These limits, for a system whose work may need `settle` to become visible.
-    pub fn with_settle(self, settle: Duration) -> Limits {
-        Limits { settle, ..self }
-    }
-
     /// How long the system may take to recover and then show its acknowledged work.
     pub fn catch_up_timeout(self) -> Duration {
         self.timeout.saturating_add(self.settle)

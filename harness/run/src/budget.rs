@@ -7,9 +7,9 @@
 use std::time::Duration;
 
 use rashomon_plan::Plan;
+use rashomon_verdict::thresholds::SAMPLING_TIME;
 
 use crate::host::{Host, Stopwatch};
-use crate::interpreter::MIN_BASELINE;
 
 /// The least time that a trial needs for its faults, apart from its recovery check.
 pub(crate) const SHORTEST_TRIAL: Duration = Duration::from_secs(3);
@@ -65,7 +65,7 @@ impl TimeBudget {
         let is_observed = plan.system.kind.is_black_box() || plan.nemesis.adaptive().is_some();
         let has_baseline = is_observed && plan.has_clients() && !plan.kinds().is_empty();
         // A run with a baseline also gets a recovery check, which takes about as long as a short trial.
-        let baseline = if has_baseline { MIN_BASELINE + SHORTEST_TRIAL } else { Duration::ZERO };
+        let baseline = if has_baseline { SAMPLING_TIME + SHORTEST_TRIAL } else { Duration::ZERO };
         let limit = fixed_length(plan);
         let length = SHORTEST_START + baseline + limit.unwrap_or(SHORTEST_TRIAL) + final_waits(plan);
         let run = match limit {

@@ -1,20 +1,14 @@
 //! Finds the ways in which a run has tested too little to be valid. Such a run is *vacuous*, and its verdict
 //! is unknown.
 
-use rashomon_checkers::recovery::{Tally, has_too_many_errors};
+use crate::recovery::{Tally, has_too_many_errors};
 use rashomon_core::{Cause, FaultKind, NodeId, Problem, Time, Validity, Verdict};
 use rashomon_results::services::Observed;
 use rashomon_results::{Coverage, Ended, Note, NoteKind, Overlap, Totals};
 
 use super::{InjectedFault, Rules, Work};
-use crate::Record;
-
-/// A run is vacuous if nodes executed fewer than one in this many operations, or writes.
-const MIN_EXECUTED: u64 = 20;
-/// A run is also vacuous if it had few successes and served clients for less than `1 / MIN_SERVED` of its
-/// time.
-const MIN_SERVED: u64 = 10;
-const FEW_OPERATIONS: u64 = 20;
+use crate::thresholds::{FEW_OPERATIONS, MIN_EXECUTED, MIN_SERVED};
+use crate::{Record, starvation};
 
 /// Marks the faults that could have no effect, and returns a problem for each way in which too little
 /// happened.
@@ -33,7 +27,7 @@ pub(super) fn report(record: &mut Record, rules: &Rules) -> Vec<Problem> {
     // not make the run vacuous, unless the user has named one that was never injected; the verdict lists
     // those kinds as untested. But stalls must not have used up the budget, since a calm machine might have
     // found a violation in that time.
-    let is_starved = record.stalls.is_starved(Time::ZERO..record.totals.duration);
+    let is_starved = starvation::is_starved(&record.stalls, Time::ZERO..record.totals.duration);
     let is_out_of_time = record.ended == Ended::Budget && !is_starved;
     for fault in record.coverage.values_mut().filter(|fault| fault.took_effect == 0) {
         // A custom fault that was injected without effect has a failing command, which more time would not
@@ -68,7 +62,7 @@ fn vacuous(reason: &str) -> Problem {
     Problem::new(Cause::Vacuous, format!("vacuous: {reason}"))
 }
 
-/// Shows the errors of the baseline, since a recovery check excuses as many. With too many, the run is not
+/// Shows the errors of the baseline, since a recovery check allows as many. With too many, the run is not
 /// just vacuous: searches ignore such runs, and these errors may be a bug.
 fn report_baseline(record: &mut Record) -> Option<Problem> {
     let Tally { total, errors } = record.baseline;

@@ -23,7 +23,7 @@ pub enum Incident {
     Overloaded { node: NodeId },
     /// A value was within its limit, but was measured on a starved machine.
     StarvedMeasurement { limit: String, found: String },
-    /// Stalls may have caused errors in the baseline, each time that it began. Those errors would excuse
+    /// Stalls may have caused errors in the baseline, each time that it began. Those errors would hide
     /// later ones.
     StalledBaseline,
     /// The harness could not send a request.

@@ -17,11 +17,12 @@ pub mod check;
 pub mod provisional;
 mod threads;
 
+pub mod thresholds;
 mod judge;
 pub mod recovery;
 mod rows;
 mod tolerance;
-mod starvation;
+pub mod starvation;
 mod timing;
 mod figures;
 mod gaps;
@@ -52,6 +53,3 @@ const MAX_MATCHED: usize = 10_000;
 /// The name of the subfolder with a control run, and of the check for violations that only that run has
 /// shown.
 pub const CONTROL_RUN: &str = "control-run";
-/// Maximum number of control runs after an inconclusive run. A failure may have two suspected causes, and
-/// each control run removes one.
-pub const MAX_CONTROL_RUNS: u8 = 2;

@@ -6,6 +6,8 @@ use rashomon_core::recovery::Timeline;
 use rashomon_core::{Anomaly, Class, FaultId, FaultKind, HeldCall, NodeId, Point, ProcessExit, Time};
 use serde::{Deserialize, Serialize};
 
+use crate::thresholds::{OPERATION_MARGIN, TIMEOUT_DIVISOR};
+
 /// A failure that may be tolerated: an exit or a missed deadline. Safety violations and malformed replies are
 /// never tolerated, so they are not represented here.
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -20,7 +22,7 @@ pub struct Observation {
     pub count: u64,
 }
 
-/// The kind of a failure, with the circumstances that may excuse it.
+/// The kind of a failure, with the circumstances that may explain it.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Symptom {
@@ -108,11 +110,9 @@ impl DeadlineKind {
     /// The smallest delay that can explain the miss.
     pub(super) fn margin(self) -> Duration {
         match self {
-            // How much more time the system would have needed is unknown, so assume that a quarter could have
-            // been enough.
-            DeadlineKind::Timeout(length) | DeadlineKind::Start(length) => length / 4,
-            // This is about one heartbeat interval.
-            DeadlineKind::Operation => Duration::from_millis(50),
+            // How much more time the system would have needed is unknown.
+            DeadlineKind::Timeout(length) | DeadlineKind::Start(length) => length / TIMEOUT_DIVISOR,
+            DeadlineKind::Operation => OPERATION_MARGIN,
             DeadlineKind::Limit { measured, limit } => measured.saturating_sub(limit),
         }
     }

@@ -6,7 +6,6 @@
 use std::time::Duration;
 
 use rashomon_checkers::isolation::Level;
-use rashomon_core::recovery::Limits;
 use rashomon_core::{
     AnyProbe, FaultKind, FaultName, Invariant, NodeId, NodeNames, Role, RoleInfo, Roles, Serves,
 };
@@ -195,9 +194,7 @@ impl Guarantees {
             is_control_run: false,
             is_selection: !plan.selected_trials().is_empty(),
             availability: None,
-            recovery_time: Limits::new(plan.system.recovery.timeout)
-                .with_settle(plan.system.settle)
-                .catch_up_timeout(),
+            recovery_time: plan.system.recovery.timeout.saturating_add(plan.system.settle),
         }
     }
 }

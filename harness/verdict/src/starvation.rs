@@ -4,16 +4,32 @@
 //! stall. It may then lose a lease, drop its connections or never finish an election.
 
 use std::ops::Range;
-use std::time::Duration;
 
 use rashomon_core::{ProcessExit, Stall, Stalls, Time};
 
-use crate::tolerance::SHUTDOWN;
+use crate::thresholds::{REACTION_TIME, STARVED_SHARE, STARVED_SPAN};
 use crate::{DeadlineKind, Guarantees, Incident, Late, Record, Symptom};
 
-const SECOND: Duration = Duration::from_secs(1);
 /// Most runs lose a smaller share of their time.
 const NOTABLE_SHARE: f64 = 0.1;
+
+/// Whether stalls may have caused a failure in this span.
+pub fn may_explain(stalls: &Stalls, span: Range<Time>) -> bool {
+    has_long_stall(stalls, span.clone()) || is_starved(stalls, span)
+}
+
+/// Whether a [long](Stall::is_long) stall came in this span, or within the [`REACTION_TIME`] before it.
+pub fn has_long_stall(stalls: &Stalls, span: Range<Time>) -> bool {
+    stalls.within(span.start - REACTION_TIME..span.end).any(Stall::is_long)
+}
+
+/// Whether stalls have taken the [`STARVED_SHARE`] of this span. A short span is extended back to the
+/// [`STARVED_SPAN`].
+pub fn is_starved(stalls: &Stalls, span: Range<Time>) -> bool {
+    let start = span.start.min(span.end - STARVED_SPAN);
+    let lost = stalls.lost(start..span.end);
+    !lost.is_zero() && lost >= span.end.since(start).mul_f64(STARVED_SHARE)
+}
 
 /// Says how the machine may have caused this failure, if it may have.
 pub(crate) fn explanation(symptom: &Symptom, guarantees: Guarantees, record: &Record) -> Option<String> {
@@ -25,21 +41,21 @@ pub(crate) fn explanation(symptom: &Symptom, guarantees: Guarantees, record: &Re
 
 fn of_exit(exit: &ProcessExit, guarantees: Guarantees, record: &Record) -> Option<String> {
     let stalls = &record.stalls;
-    let end = exit.at - SHUTDOWN..exit.at;
-    let is_starved = has_starved_second(stalls, end.clone());
+    let end = exit.at - REACTION_TIME..exit.at;
+    let has_starved = has_starved_second(stalls, end.clone());
     // A baseline is complete only at the first fault.
     let is_after_baseline =
         record.faults.iter().any(|fault| (record.totals.start..=exit.at).contains(&fault.from));
     let is_proven = is_after_baseline && works_despite_stalls(end.clone(), guarantees, record);
     // A process may notice only much later that it has lost a connection.
     standstill(stalls, exit.started..exit.at)
-        .or_else(|| (is_starved && !is_proven).then(|| describe(stalls, end)))
+        .or_else(|| (has_starved && !is_proven).then(|| describe(stalls, end)))
 }
 
 fn of_deadline(late: &Late, guarantees: Guarantees, record: &Record) -> Option<String> {
     let stalls = &record.stalls;
     let span = late.from..late.until;
-    let is_starved = match late.deadline {
+    let has_starved = match late.deadline {
         DeadlineKind::Limit { measured, .. } => {
             let lost = stalls.worst(span.clone(), measured);
             return (!lost.is_zero() && lost >= late.deadline.margin()).then(|| describe(stalls, span));
@@ -47,22 +63,22 @@ fn of_deadline(late: &Late, guarantees: Guarantees, record: &Record) -> Option<S
         DeadlineKind::Operation => stalls.lost(span.clone()) >= late.deadline.margin(),
         DeadlineKind::Timeout(_) | DeadlineKind::Start(_) => {
             // In a black box, a short stall can begin a long outage, as when it opens a circuit breaker.
-            let began_starved =
-                guarantees.is_black_box && has_starved_second(stalls, late.from - SECOND..late.from + SECOND);
+            let began_starved = guarantees.is_black_box
+                && has_starved_second(stalls, late.from - STARVED_SPAN..late.from + STARVED_SPAN);
             // Errors that come and go may have spared the baseline by luck.
             let is_proven = !late.is_intermittent && works_despite_stalls(span.clone(), guarantees, record);
-            (began_starved || stalls.is_starved(span.clone())) && !is_proven
+            (began_starved || is_starved(stalls, span.clone())) && !is_proven
         }
     };
     standstill(stalls, span.clone())
-        .or_else(|| is_starved.then(|| describe(stalls, span.start - SECOND..span.end)))
+        .or_else(|| has_starved.then(|| describe(stalls, span.start - STARVED_SPAN..span.end)))
         .or_else(|| weak_start(guarantees, record).map(str::to_owned))
 }
 
 /// Whether stalls may be the reason why the system had not finished its work by the end of this span.
 pub(crate) fn may_delay(span: Range<Time>, guarantees: Guarantees, record: &Record) -> bool {
-    record.stalls.has_long_stall(span.clone())
-        || record.stalls.is_starved(span.clone()) && !works_despite_stalls(span, guarantees, record)
+    has_long_stall(&record.stalls, span.clone())
+        || is_starved(&record.stalls, span.clone()) && !works_despite_stalls(span, guarantees, record)
 }
 
 /// Whether this run repeats a failure of a program, whose baseline has passed while it lost at least half as
@@ -100,17 +116,17 @@ pub(crate) fn remark(stalls: &Stalls, span: Range<Time>) -> Option<String> {
 /// Describes the last long stall that may have effects in this span.
 fn standstill(stalls: &Stalls, span: Range<Time>) -> Option<String> {
     let stall = stalls.within(Time::ZERO..span.end).filter(|stall| stall.is_long()).last();
-    let stall = stall.filter(|_| stalls.has_long_stall(span))?;
+    let stall = stall.filter(|_| has_long_stall(stalls, span))?;
     Some(format!("nothing ran from {} to {}", stall.from, stall.until))
 }
 
 /// Whether stalls have taken half of any second in this span.
 fn has_starved_second(stalls: &Stalls, span: Range<Time>) -> bool {
-    stalls.worst(span, SECOND) >= SECOND / 2
+    stalls.worst(span, STARVED_SPAN) >= STARVED_SPAN.mul_f64(STARVED_SHARE)
 }
 
 fn share(stalls: &Stalls, span: Range<Time>) -> f64 {
-    stalls.lost(span.clone()).div_duration_f64(span.end.since(span.start).max(SECOND))
+    stalls.lost(span.clone()).div_duration_f64(span.end.since(span.start).max(STARVED_SPAN))
 }
 
 fn describe(stalls: &Stalls, span: Range<Time>) -> String {

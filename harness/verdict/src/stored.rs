@@ -10,7 +10,8 @@ use rashomon_results::trials::TrialStatus;
 use rashomon_results::{RunFolder, RunInfo, RunVerdict, Status, StoreError};
 
 use crate::check::Limits;
-use crate::{CONTROL_RUN, CheckedRun, Commands, Facts, MAX_CONTROL_RUNS, clusters, judge, without_facts};
+use crate::thresholds::MAX_CONTROL_RUNS;
+use crate::{CONTROL_RUN, CheckedRun, Commands, Facts, clusters, judge, without_facts};
 
 const UNFINISHED: &str =
     "the run did not finish, so it has no facts.json. Its history.jsonl can be checked alone";

@@ -1,22 +1,14 @@
 //! The conditions under which a failure is tolerated.
 
-use std::time::Duration;
-
 use libc::{SIGFPE, SIGILL, SIGSEGV, SIGTERM};
 use rashomon_core::{JobsDone, ProcessExit, Time, ToleranceRule};
 use rashomon_results::ToleratedFailure;
 
 use super::{DeadlineKind, Guarantees, InjectedFault, Late, Record, Symptom, starvation};
+use crate::thresholds::{REACTION_TIME, START_TIME, SUPERVISION_TIME};
 
 /// Signals that always show a bug in the program.
 const FATAL_SIGNALS: [i32; 3] = [SIGSEGV, SIGILL, SIGFPE];
-/// How long a program may need to notice a problem and shut down.
-pub(crate) const SHUTDOWN: Duration = Duration::from_secs(5);
-/// How long a program's own supervisor may need to notice a dead child, and to stop its other processes.
-const SUPERVISION: Duration = Duration::from_mins(1);
-/// For this long after the workload has begun, an exit may still belong to the first start. A service without
-/// a health check counts as ready before it has connected to its dependencies.
-const LATE_START: Duration = Duration::from_secs(10);
 
 /// Finds the rule that tolerates a failure. If there is none, the failure is a violation.
 ///
@@ -36,7 +28,7 @@ pub fn tolerate(symptom: &Symptom, guarantees: Guarantees, record: &Record) -> O
         Symptom::Exit(exit) if is_fatal(exit) => return None,
         Symptom::Exit(exit) => {
             // A restart after a standstill may have repaired the system, and so hidden a failure.
-            let is_after_stall = record.stalls.has_long_stall(exit.at..exit.at);
+            let is_after_stall = starvation::has_long_stall(&record.stalls, exit.at..exit.at);
             let is_covered = exit.is_planned()
                 || exit.restarts && !is_after_stall && has_outside_cause(exit, guarantees, record);
             let restart = is_covered
@@ -73,7 +65,7 @@ fn has_outside_cause(exit: &ProcessExit, guarantees: Guarantees, record: &Record
     let Record { faults, stalls, .. } = record;
     // This is zero until the workload begins.
     let start = record.totals.start;
-    let is_first_start = start == Time::ZERO || stalls.active(start..exit.at) <= LATE_START;
+    let is_first_start = start == Time::ZERO || stalls.active(start..exit.at) <= START_TIME;
     let may_have_reached = |fault: &InjectedFault| {
         // Crashes of the first start explain nothing once the system serves.
         let is_over = fault.until < start && start <= exit.at;
@@ -104,21 +96,23 @@ fn covered_until(
             id == fault.id && exit?.signal.is_none_or(|signal| signal == sent || signal == SIGTERM)
         }
         ToleranceRule::LeftCluster => {
-            stalls.active(exit?.last_outside?..at) <= SHUTDOWN
+            stalls.active(exit?.last_outside?..at) <= REACTION_TIME
                 && exit?.signal.is_none_or(|signal| signal == SIGTERM)
         }
         ToleranceRule::ChildKilled => {
             let is_last = !faults.iter().any(|other| fault.from < other.from && other.from <= at);
-            let limit = if is_last { SUPERVISION } else { SHUTDOWN };
+            let limit = if is_last { SUPERVISION_TIME } else { REACTION_TIME };
             !exit?.is_outside_policy && exit?.started <= fault.from && stalls.active(fault.from..at) <= limit
         }
         ToleranceRule::InterruptedStart => {
             fault.is_at_message() && exit?.started <= fault.from && exit?.ready_for.is_zero()
         }
-        ToleranceRule::FullDisk => exit?.started <= fault.until && stalls.active(fault.until..at) <= SHUTDOWN,
-        ToleranceRule::FailedSync => exit?.has_failed_sync && stalls.active(fault.until..at) <= SHUTDOWN,
+        ToleranceRule::FullDisk => {
+            exit?.started <= fault.until && stalls.active(fault.until..at) <= REACTION_TIME
+        }
+        ToleranceRule::FailedSync => exit?.has_failed_sync && stalls.active(fault.until..at) <= REACTION_TIME,
         ToleranceRule::RefusedDamagedFile => {
-            exit?.has_damage && !exit?.has_served && exit?.ready_for <= SHUTDOWN
+            exit?.has_damage && !exit?.has_served && exit?.ready_for <= REACTION_TIME
         }
         ToleranceRule::DamagedFile => {
             exit.is_some_and(|exit| exit.has_damage)

@@ -21,10 +21,6 @@ pub use deadline::{ActiveClock, Deadline, StallSource};
 
 /// A stall is *long* if nothing ran for this time. The timers of a system then fire as after a `pause`.
 const LONG_STALL: Duration = Duration::from_secs(1);
-/// How long a system may need to show the effects of a long stall.
-const AFTERMATH: Duration = Duration::from_secs(5);
-/// The shortest span for which a share of lost time is computed.
-const MIN_SPAN: Duration = Duration::from_secs(1);
 /// Adjacent stalls are merged up to this length, if their shares of lost time differ by less than
 /// [`SIMILAR_SHARE`]. That keeps the list small on a machine that is busy for hours.
 const MAX_MERGED: Duration = Duration::from_secs(1);
@@ -185,25 +181,6 @@ impl Stalls {
         // Active time is rounded up, so this is the first nanosecond after `needed - 1` have passed.
         let elapsed = u128::from(needed - 1) * u128::from(stall.length()) / u128::from(available) + 1;
         Time(stall.from.0 + elapsed as u64)
-    }
-
-    /// Whether stalls may have caused a failure in this span. Deadlines of the harness count active time, but
-    /// the system's own timers do not.
-    pub fn may_explain(&self, span: Range<Time>) -> bool {
-        self.has_long_stall(span.clone()) || self.is_starved(span)
-    }
-
-    /// Whether a [long](Stall::is_long) stall came in this span, or in the 5 s before it.
-    pub fn has_long_stall(&self, span: Range<Time>) -> bool {
-        self.within(span.start - AFTERMATH..span.end).any(Stall::is_long)
-    }
-
-    /// Whether stalls have taken at least half of this span, or of the second before its end if it is
-    /// shorter.
-    pub fn is_starved(&self, span: Range<Time>) -> bool {
-        let start = span.start.min(span.end - MIN_SPAN);
-        let lost = self.lost(start..span.end);
-        !lost.is_zero() && lost * 2 >= span.end.since(start)
     }
 
     /// The most time that stalls have taken from any part of `span` with this `length`.

@@ -28,19 +28,10 @@ fn a_deadline_moves_by_the_time_that_was_lost() {
 
 #[test]
 fn only_a_complete_standstill_is_a_long_stall() {
-    let is_long = |list| stalls(list).has_long_stall(at(6000)..at(7000));
+    let is_long = |list| stalls(list).iter().any(Stall::is_long);
     assert!(is_long(&[(1000, 1600, 600), (1600, 2000, 400)]));
     assert!(!is_long(&[(1000, 1600, 600), (1700, 2300, 600)]));
     assert!(!is_long(&[(1000, 6000, 4900)]));
-    assert!(!is_long(&[(0, 1000, 1000)]), "its effects are over");
-}
-
-#[test]
-fn a_short_span_is_starved_if_its_last_second_is() {
-    let stalls = stalls(&[(9000, 9600, 550)]);
-    assert!(stalls.is_starved(at(10_000)..at(10_000)));
-    assert!(!stalls.is_starved(at(8000)..at(10_000)));
-    assert!(!Stalls::NONE.is_starved(Time::ZERO..Time::ZERO));
 }
 
 #[test]

@@ -27,6 +27,7 @@ use rashomon_results::measurement::Recovery;
 use rashomon_results::terminal::Shown;
 use rashomon_results::trials::TrialStatus;
 use rashomon_results::{Note, RunFolder, RunInfo, RunVerdict, StoreError, UntestedFault};
+use rashomon_verdict::starvation;
 use rashomon_verdict::{CheckedRun, Commands, Facts, Incident, Record, Rules, judge, without_facts};
 use rashomon_workloads::Workload;
 use thiserror::Error;
@@ -370,7 +371,7 @@ fn perform(
     }
     world.check().map_err(|source| RunError::World { source, folder: folder.path().to_owned() })?;
     if let Some(InterpreterError::NoService(mut reason)) = failure {
-        if record.stalls.is_starved(Time::ZERO..world.now()) {
+        if starvation::is_starved(&record.stalls, Time::ZERO..world.now()) {
             reason += "\nStalls of the machine took more than half of the time, which may matter.";
         }
         return Err(RunError::NoService {

@@ -40,7 +40,6 @@ use rashomon_core::{NodeId, WorldError};
 use rashomon_results::StoreError;
 use thiserror::Error;
 
-pub(crate) use baseline::MIN_TIME as MIN_BASELINE;
 use clients::router::serving;
 use clients::{Completed, Load};
 use engine::interface::{Meanwhile, Watcher, until};

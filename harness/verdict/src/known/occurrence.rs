@@ -14,14 +14,12 @@ use super::signature::{DATA_LOSS, OLD_VALUE, STUCK_REPLICA, crash_summary};
 use super::witnesses::Witnesses;
 use super::{NO_RECOVERY, Triage};
 use crate::InjectedFault;
+use crate::thresholds::MIN_LAG;
 
 /// A node may log a request this long after it has replied.
 const LOG_DELAY: Duration = Duration::from_secs(1);
 /// The backtrace of a crash is searched in the output of this much time before the exit.
 const BACKTRACE_AGE: Duration = Duration::from_secs(5);
-
-/// A replica may lag for this long even if `settle` is shorter.
-const MIN_LAG: Duration = Duration::from_secs(1);
 
 /// One anomaly with its circumstances.
 pub(super) struct Occurrence {

@@ -1,10 +1,9 @@
 //! Describes a failed recovery.
 
-use rashomon_checkers::recovery::{Outage, Signal, Timeline, has_hung};
 use rashomon_core::Class;
 use rashomon_results::{VERIFY_FAILED, counted};
 
-use super::{BacklogFacts, Circumstances, Evidence, TESTS_CHECK};
+use super::{BacklogFacts, Circumstances, Evidence, Outage, Signal, TESTS_CHECK, Timeline, has_hung};
 use crate::{Failure, Late, Observation, RECOVERY_CHECK, Symptom};
 
 /// The missed deadline of a signal, with its anomaly.

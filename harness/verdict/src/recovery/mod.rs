@@ -1,210 +1,136 @@
-//! Decides what a failed recovery means.
+//! Decides whether a system has recovered from a fault, which means that it works as well as before the first
+//! fault.
 //!
-//! The [recovery checker](rashomon_checkers::recovery) says whether the samples show an outage beyond the
-//! timeout. [`RecoveryFacts::outcome`] lists every reason why such an outage is no missed deadline. A missed
-//! deadline is then a violation unless it is [tolerated](crate::tolerate).
+//! A run samples several *signals*, such as the results of requests and of health checks, into a
+//! [`Timeline`]. [`judge`] is a pure function of that timeline. The run calls it between trials, at its end,
+//! and for every recovery time that it reports. The rules are:
 //!
-//! A run stores the facts of each recovery as a line of `recovery.jsonl`. Its verdict comes from that file,
-//! both when the run ends and in a later `check`. The interpreter asks for outcomes too, but only to know how
-//! the run goes on.
+//! - Each signal works again, and keeps working (`streaks`).
+//! - Errors of requests, of health checks and of `verify` are no more frequent than before (`error_share`).
+//! - Acknowledged work becomes visible (`backlog`).
+//! - Answers no longer lack old writes (`fresh_reads`).
+//!
+//! A signal has *missed* its recovery if it still fails after the timeout, and has failed for
+//! [`min_failure`](Limits::min_failure). Only samples are evidence, so an idle system never misses one.
+//! `deadlines` has these times, which leave out the stalls of the machine.
+//!
+//! `baseline`, `signals` and `attempts` decide what must work, from the results before the first fault.
+//! `outcome` decides what a failed recovery means for the verdict.
+//!
+//! ```
+//! use std::time::Duration;
+//! use rashomon_verdict::recovery::{Judgement, SampleResult, Signal, Tally, Timeline, judge, limits};
+//!
+//! let time = |seconds| Duration::from_secs(seconds).into();
+//! let mut timeline = Timeline::new(time(0), limits(Duration::from_secs(90), Duration::ZERO));
+//! timeline.require(Signal::Requests, Tally { total: 100, errors: 0 });
+//! for second in 0..100 {
+//!     timeline.add(&Signal::Requests, time(second)..time(second), SampleResult::of(second >= 60));
+//! }
+//! assert_eq!(judge(&timeline), Judgement::At(time(60)));
+//! ```
 
+mod baseline;
+mod signals;
+mod attempts;
+mod deadlines;
+mod streaks;
+mod error_share;
+mod backlog;
+mod fresh_reads;
+mod outcome;
 mod description;
 
 #[cfg(test)]
 mod tests;
 
-use rashomon_checkers::recovery::{
-    Doubt, Judgement, Outage, Progress, Signal, Timeline, backlog_progress, judge,
+pub use attempts::Attempts;
+pub use baseline::{has_start_errors, has_too_many_errors, is_suspicious};
+pub use deadlines::{Progress, backlog_progress, limits};
+use deadlines::{has_waited_enough, is_overdue};
+pub(crate) use outcome::apply;
+pub use outcome::{BacklogFacts, Circumstances, Evidence, Outcome, RecoveryFacts, TESTS_CHECK};
+use rashomon_core::Time;
+pub use rashomon_core::recovery::{
+    Doubt, Judgement, Limits, Outage, Sample, SampleResult, Series, Signal, Tally, Timeline,
 };
-use rashomon_core::{Map, Time, Value};
-use serde::{Deserialize, Serialize};
+pub use signals::{SignalBaseline, has_worked};
 
-use crate::{Guarantees, Incident, Late, Observation, OtherCause, Record, Symptom, starvation};
+use crate::thresholds::{ERROR_FACTOR, ERROR_MARGIN};
 
-/// The name of the check in the verdict that says whether the user's own tests have passed.
-pub const TESTS_CHECK: &str = "tests";
-
-/// All that a run has recorded about one recovery: a line of `recovery.jsonl`.
-#[derive(Clone, Debug, Serialize, Deserialize)]
-pub struct RecoveryFacts {
-    /// The judgement on which the run has acted.
-    pub judgement: Judgement,
-    /// The samples.
-    pub timeline: Timeline,
-    /// `None` if the samples are stored only for the report.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub circumstances: Option<Circumstances>,
+/// The result of one recovery rule for one signal, such as the requests or a health check.
+enum State {
+    /// The signal has worked since this time.
+    Working(Time),
+    /// Not decided yet: the signal still fails, or has too few samples.
+    Open(Outage),
+    Missed(Outage),
 }
 
-/// The state of a run when a timeline ended.
-#[derive(Clone, Debug, Serialize, Deserialize)]
-pub struct Circumstances {
-    /// The state of the cluster during the outage, or else since the faults were healed.
-    pub late: Late,
-    /// A fault that was still active, but lets the system serve, such as a wrong clock.
-    pub mild_fault: Option<String>,
-    /// The acknowledged work that was not visible yet.
-    pub backlog: BacklogFacts,
-    /// Whether `verify` has last failed only because no node sent it a reply.
-    pub is_verify_skipped: bool,
-    /// What to show with a violation.
-    pub evidence: Evidence,
-}
-
-/// The acknowledged writes that no read had shown.
-#[derive(Clone, Copy, Debug, Default, Serialize, Deserialize)]
-pub struct BacklogFacts {
-    /// The number of those writes.
-    pub waiting: u64,
-    /// When a read last showed a write for the first time.
-    pub progress: Time,
-    /// Whether the latest few writes since the fault were all among them.
-    pub has_latest_writes: bool,
-    /// Whether the writes came after the final reads, and so are not in the history.
-    pub is_unrecorded: bool,
-}
-
-/// The parts of a message that only the run knows. No decision depends on them.
-#[derive(Clone, Debug, Default, Serialize, Deserialize)]
-pub struct Evidence {
-    /// Names the setting for the timeout, if the system has one.
-    pub timeout_key: String,
-    /// The last error of the failing signal, with the output around it. It continues the message.
-    pub text: String,
-    /// Details of the anomaly, such as the failing request.
-    pub details: Map<String, Value>,
-}
-
-/// What a recovery, or a check that has failed, means for the verdict.
-#[derive(Debug)]
-pub enum Outcome {
-    /// The samples show no failure.
-    Passed,
-    /// The failure follows from an earlier one, which is reported itself.
-    Consequence,
-    /// Some acknowledged work does not appear, although the system is neither stuck nor slow. The final reads
-    /// decide whether it is lost. If they are already over, there is an incident.
-    MissingWork(Option<Incident>),
-    /// The failure may not be the system's fault. The verdict is at best unknown.
-    Inconclusive(Incident),
-    /// The system has missed its deadline.
-    Missed(Box<Observation>),
-}
-
-impl RecoveryFacts {
-    /// Whether stalls may have delayed this recovery.
-    pub fn is_starved(&self, guarantees: Guarantees, record: &Record) -> bool {
-        let late = self.circumstances.as_ref().map(|circumstances| &circumstances.late);
-        late.is_some_and(|late| starvation::may_delay(late.from..late.until, guarantees, record))
+/// Decides whether and when the system has recovered. It looks at the whole time since the faults were
+/// healed, so it also notices a system that works briefly and then fails again.
+pub fn judge(timeline: &Timeline) -> Judgement {
+    let judgement = apply_rules(timeline);
+    let Some(outage) = judgement.outage() else { return judgement };
+    // A rate limit may explain a failure if the signal would pass without the requests that were throttled.
+    let mut unlimited = timeline.clone();
+    for sample in unlimited.series.iter_mut().flat_map(|series| &mut series.samples) {
+        if sample.result == SampleResult::Throttled {
+            sample.result = SampleResult::Ok;
+        }
     }
+    match apply_rules(&unlimited) {
+        Judgement::At(_) | Judgement::Pending(_) => Judgement::NoEvidence(outage.clone(), Doubt::RateLimit),
+        failure => failure,
+    }
+}
 
-    /// Judges the samples, and applies the exemptions in their order. If the recovery
-    /// [was starved](Self::is_starved), missing work may just be late, so it counts as a missed deadline.
-    pub fn outcome(&self, is_starved: bool) -> Outcome {
-        let RecoveryFacts { timeline, circumstances: Some(circumstances), .. } = self else {
-            return Outcome::Passed;
+/// Whether a signal has missed its recovery without a single success since the faults were healed. Otherwise
+/// the errors of a system come and go.
+pub fn has_hung(timeline: &Timeline) -> bool {
+    let is_success = |sample: &Sample| sample.start >= timeline.healed && sample.result == SampleResult::Ok;
+    let mut failing = timeline.clone();
+    failing.series.retain(|series| !series.samples.iter().any(is_success));
+    matches!(judge(&failing), Judgement::Missed(_))
+}
+
+fn apply_rules(timeline: &Timeline) -> Judgement {
+    let mut recovered = timeline.healed;
+    let mut first_open = None;
+    for series in &timeline.series {
+        let states = match series.signal {
+            Signal::Backlog | Signal::BacklogAt(_) => vec![backlog::judge(timeline, series)],
+            Signal::Requests | Signal::Health(_) | Signal::Verify => {
+                vec![error_share::judge(timeline, series), streaks::judge(timeline, series)]
+            }
+            Signal::Errors(_) => vec![error_share::judge(timeline, series)],
+            Signal::FreshReads => vec![fresh_reads::judge(timeline, series)],
+            _ => vec![streaks::judge(timeline, series)],
         };
-        let (outage, doubt) = match judge(timeline) {
-            Judgement::Missed(outage) => (outage, None),
-            Judgement::NoEvidence(outage, doubt) => (outage, Some(doubt)),
-            // The run has left out its remaining trials and checks, so it must not become valid.
-            _ if self.judgement.outage().is_some() => {
-                return Outcome::Inconclusive(Incident::UnconfirmedOutage);
-            }
-            Judgement::At(_) | Judgement::Pending(_) => return Outcome::Passed,
-        };
-        let Circumstances { late, mild_fault, backlog, is_verify_skipped, .. } = circumstances;
-        let writes = description::waiting_writes(*backlog);
-        let symptom = description::symptom(timeline, &outage, *backlog);
-        if late.other_cause == Some(OtherCause::Crash) {
-            return Outcome::Consequence;
-        }
-        if is_work_missing(timeline, &outage, doubt, *backlog) && !is_starved {
-            return Outcome::MissingWork(
-                backlog.is_unrecorded.then_some(Incident::LastWritesMissing { writes }),
-            );
-        }
-        if let Some(fault) = mild_fault.clone() {
-            return Outcome::Inconclusive(Incident::FailedUnderFault { fault, symptom });
-        }
-        match (doubt, &outage.signal) {
-            (Some(Doubt::RateLimit), _) => Outcome::Inconclusive(Incident::RateLimited { symptom }),
-            (Some(Doubt::Undecided), Signal::Backlog) => {
-                let seconds =
-                    timeline.active(timeline.awaited.unwrap_or(outage.since), timeline.until).as_secs();
-                Outcome::Inconclusive(Incident::BacklogTimedOut { writes, seconds })
-            }
-            (Some(Doubt::Undecided), _) => Outcome::Inconclusive(Incident::TooFewSamples { symptom }),
-            (None, Signal::Verify) if *is_verify_skipped => Outcome::Inconclusive(Incident::VerifySkipped),
-            (None, signal) => {
-                Outcome::Missed(Box::new(description::missed(timeline, signal, symptom, circumstances)))
+        for state in states {
+            match state {
+                State::Working(since) => recovered = recovered.max(since),
+                State::Open(outage) => first_open = first_open.or(Some((series, outage))),
+                State::Missed(outage) => return Judgement::Missed(outage),
             }
         }
+    }
+    match first_open {
+        None => Judgement::At(recovered),
+        Some((series, outage)) if has_waited_enough(timeline, series, &outage) => {
+            Judgement::NoEvidence(outage, Doubt::Undecided)
+        }
+        Some((_, outage)) => Judgement::Pending(outage.signal),
     }
 }
 
-/// Whether an outage consists of work that seems lost. A system is stuck instead if none of its latest writes
-/// appears, and slow if its backlog still shrinks.
-fn is_work_missing(
-    timeline: &Timeline,
-    outage: &Outage,
-    doubt: Option<Doubt>,
-    backlog: BacklogFacts,
-) -> bool {
-    outage.signal == Signal::Backlog
-        && match doubt {
-            None => !backlog.has_latest_writes,
-            Some(_) => {
-                backlog_progress(timeline.limits, timeline.active(backlog.progress, timeline.until))
-                    == Progress::Stopped
-            }
-        }
+/// The highest error rate that still counts as recovered, given the results before the first fault
+/// (`baseline`).
+fn allowed_share(baseline: Tally) -> f64 {
+    // Even if most requests failed before the fault, half of the successes must remain.
+    (baseline.share() * ERROR_FACTOR + ERROR_MARGIN).min(baseline.share().midpoint(1.0))
 }
 
-impl Observation {
-    /// The outcome, if an exemption applies to this failure of a scenario or a final check.
-    pub fn exemption(&self) -> Option<Outcome> {
-        let Symptom::Late(late) = &self.symptom else { return None };
-        let symptom = self.anomaly.because.clone();
-        match (&late.other_cause, late.samples.as_deref().map(judge)) {
-            (Some(OtherCause::Crash), _) => Some(Outcome::Consequence),
-            // The mistake may be in the system file.
-            (Some(OtherCause::Command(error)), _) => {
-                Some(Outcome::Inconclusive(Incident::NotHealed { error: format!("{symptom}: {error}") }))
-            }
-            (_, Some(Judgement::NoEvidence(_, Doubt::RateLimit))) => {
-                Some(Outcome::Inconclusive(Incident::RateLimited { symptom }))
-            }
-            (cause, _) => (*cause == Some(OtherCause::FailedRecovery)).then_some(Outcome::Consequence),
-        }
-    }
-}
-
-/// Replaces the failed recoveries and the exempt observations of a record by their outcomes.
-pub(crate) fn apply(record: &mut Record, guarantees: Guarantees) {
-    let mut outcomes: Vec<(Time, Outcome)> = std::mem::take(&mut record.failed_recoveries)
-        .iter()
-        .map(|facts| (facts.timeline.until, facts.outcome(facts.is_starved(guarantees, record))))
-        .collect();
-    for observation in std::mem::take(&mut record.observations) {
-        match observation.exemption() {
-            Some(outcome) => outcomes.push((observation.symptom.time(), outcome)),
-            None => record.observations.push(observation),
-        }
-    }
-    // Keep both lists in the order of time, since the first entry becomes the headline.
-    for (at, outcome) in outcomes {
-        match outcome {
-            Outcome::Passed | Outcome::Consequence | Outcome::MissingWork(None) => {}
-            Outcome::MissingWork(Some(incident)) | Outcome::Inconclusive(incident) => {
-                let position = record.incidents.iter().take_while(|(time, _)| *time < at).count();
-                record.incidents.insert(position, (at, incident));
-            }
-            Outcome::Missed(observation) => {
-                let position =
-                    record.observations.iter().take_while(|other| other.symptom.time() < at).count();
-                record.observations.insert(position, *observation);
-            }
-        }
-    }
+fn new_outage(series: &Series, since: Time) -> Outage {
+    Outage { signal: series.signal.clone(), since, results: Tally::default() }
 }

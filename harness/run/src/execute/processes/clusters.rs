@@ -14,7 +14,8 @@ use rashomon_nemesis::{can_select, select_trials};
 use rashomon_plan::{Avoidance, Learned, Nemesis, Pacing, Plan};
 use rashomon_results::trials::{TrialResult, TrialStatus};
 use rashomon_results::{Note, NoteKind, RunVerdict, Status};
-use rashomon_verdict::{InjectedFault, MAX_CONTROL_RUNS, clusters};
+use rashomon_verdict::thresholds::MAX_CONTROL_RUNS;
+use rashomon_verdict::{InjectedFault, clusters};
 
 use crate::budget::final_waits;
 use crate::execute::{FinishedRun, RunError, Settings};

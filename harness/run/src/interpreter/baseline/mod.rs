@@ -3,40 +3,28 @@
 //!
 //! A program may answer its first request while some of its backends are still starting. So a baseline with
 //! many errors is *provisional* for a while. If they become rarer, it begins again. It also begins again
-//! after errors that stalls may have caused, since those must not excuse later ones.
+//! after errors that stalls may have caused, since those must not hide later ones.
 
-mod signals;
-mod attempts;
 mod writes;
 
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use rashomon_checkers::recovery::{SampleResult, Signal, Tally, has_start_errors, has_too_many_errors};
 use rashomon_core::generator::Invocation;
 use rashomon_core::{ActiveClock, Fallback, Kind, NodeId, ReasonKind, Recovery, Time};
 use rashomon_plan::Plan;
 use rashomon_verdict::Record;
+use rashomon_verdict::recovery::{
+    Attempts, SampleResult, Signal, SignalBaseline, Tally, has_start_errors, has_too_many_errors, has_worked,
+    is_suspicious,
+};
+use rashomon_verdict::starvation;
+use rashomon_verdict::thresholds::{BASELINE_REQUESTS, FIRST_STARTS, MAX_STALLED_BASELINES, SAMPLING_TIME};
 
 use super::Completed;
 use super::health::selectors::Selectors;
-use attempts::Attempts;
-pub(crate) use signals::{SignalBaseline, has_worked};
 use writes::Writes;
 pub(crate) use writes::write_result;
-
-/// The number of requests that the baseline should have before the first fault.
-const REQUESTS: u64 = 100;
-/// The bounds of the time spent on the baseline. Within them, it gets as long as the run's time limit. A slow
-/// system may therefore have fewer than [`REQUESTS`] samples.
-pub(crate) const MIN_TIME: Duration = Duration::from_secs(5);
-pub(super) const MAX_TIME: Duration = Duration::from_secs(15);
-/// A baseline with a larger share of errors lasts at least [`MIN_TIME`], to see whether they end.
-const SUSPICIOUS_SHARE: f64 = 0.05;
-/// The default recovery timeout is at least this multiple of the time that the first start took.
-const FIRST_STARTS: u32 = 2;
-/// How often a baseline begins again because of stalls.
-const MAX_STALLED: u32 = 2;
 
 pub(crate) struct Baseline {
     /// How long the system may take to recover.
@@ -49,7 +37,7 @@ pub(crate) struct Baseline {
     pub(super) selectors: Selectors,
     /// For each node, whether a final read that is sent to it may be served by another node.
     pub(super) fallbacks: BTreeMap<NodeId, Fallback>,
-    stage: Stage,
+    sampling: Sampling,
     signals: SignalBaseline,
     /// `None` unless errors without a fault matter to the verdict, as they do for a program.
     attempts: Option<Attempts>,
@@ -63,7 +51,7 @@ pub(crate) struct Baseline {
     clock: ActiveClock,
 }
 
-enum Stage {
+enum Sampling {
     /// No samples are taken: during the warm-up, and from the first fault on.
     Closed,
     /// The samples may still have errors of the start.
@@ -100,7 +88,7 @@ impl Baseline {
             writes: Writes::new(kind.is_black_box()),
             selectors: Selectors::default(),
             fallbacks: BTreeMap::new(),
-            stage: Stage::Closed,
+            sampling: Sampling::Closed,
             signals: SignalBaseline::default(),
             attempts: kind.is_program().then(Attempts::default),
             restarts: 0,
@@ -138,28 +126,28 @@ impl Baseline {
 
     /// Begins to take samples.
     pub(super) fn open(&mut self, now: Time) {
-        self.stage = match self.attempts {
-            Some(_) => Stage::Provisional {
+        self.sampling = match self.attempts {
+            Some(_) => Sampling::Provisional {
                 since: now,
                 results: Vec::new(),
                 at_first_node: Vec::new(),
                 has_stalled: false,
             },
-            None => Stage::Open,
+            None => Sampling::Open,
         };
     }
 
     pub(super) fn close(&mut self) {
-        self.stage = Stage::Closed;
+        self.sampling = Sampling::Closed;
     }
 
     pub(super) fn is_provisional(&self) -> bool {
-        matches!(self.stage, Stage::Provisional { .. })
+        matches!(self.sampling, Sampling::Provisional { .. })
     }
 
     /// Whether the baseline has enough requests, and no errors of the start.
     pub(super) fn is_complete(&self) -> bool {
-        self.signals.requests() >= REQUESTS && !self.is_provisional()
+        self.signals.requests() >= BASELINE_REQUESTS && !self.is_provisional()
     }
 
     pub(super) fn restarts(&self) -> u32 {
@@ -184,15 +172,15 @@ impl Baseline {
     /// In a run without faults, the baseline ends once it is complete. Otherwise it would include later
     /// errors, and a system that degrades would pass.
     fn takes_samples(&self) -> bool {
-        !matches!(self.stage, Stage::Closed) && (self.has_faults || !self.is_complete())
+        !matches!(self.sampling, Sampling::Closed) && (self.has_faults || !self.is_complete())
     }
 
     pub(super) fn add_sample(&mut self, signal: Signal, result: SampleResult) {
         if !self.takes_samples() {
             return;
         }
-        if let (Stage::Provisional { at_first_node, .. }, Signal::OperationAt(..)) =
-            (&mut self.stage, &signal)
+        if let (Sampling::Provisional { at_first_node, .. }, Signal::OperationAt(..)) =
+            (&mut self.sampling, &signal)
         {
             at_first_node.push(SampleResult::of(result == SampleResult::Ok));
         }
@@ -214,44 +202,45 @@ impl Baseline {
         }
         let Some(attempts) = &mut self.attempts else { return };
         let is_stalled_error = result.is_error() && completed.has_stalled;
-        if let Stage::Provisional { results, has_stalled, .. } = &mut self.stage {
+        if let Sampling::Provisional { results, has_stalled, .. } = &mut self.sampling {
             results.push(result);
             *has_stalled |= is_stalled_error;
         } else if is_stalled_error {
             // The earlier samples are enough.
             return self.close();
         }
-        attempts.add(completed);
-        self.has_frozen = self.clock.stalls().has_long_stall(Time::ZERO..op.time);
+        attempts.add(open.invocation.f.clone(), open.first, result, op.kind);
+        self.has_frozen = starvation::has_long_stall(&self.clock.stalls(), Time::ZERO..op.time);
     }
 
     /// Whether the baseline has errors that stalls may have caused. A standstill may have broken a node
     /// for good, so that includes errors long after it.
     pub(super) fn has_stalled(&self) -> bool {
-        let is_stalled_now =
-            matches!(self.stage, Stage::Provisional { has_stalled: true, .. }) && self.errors().errors > 0;
-        is_stalled_now || (self.stalled > MAX_STALLED || self.has_frozen) && self.signals.has_errors()
+        let is_stalled_now = matches!(self.sampling, Sampling::Provisional { has_stalled: true, .. })
+            && self.errors().errors > 0;
+        is_stalled_now
+            || (self.stalled > MAX_STALLED_BASELINES || self.has_frozen) && self.signals.has_errors()
     }
 
-    /// Whether a provisional baseline has just got another [`REQUESTS`] requests.
+    /// Whether a provisional baseline has just got another [`BASELINE_REQUESTS`] requests.
     pub(super) fn is_due_for_review(&self) -> bool {
         self.is_provisional()
             && self.signals.requests() > 0
-            && self.signals.requests().is_multiple_of(REQUESTS)
+            && self.signals.requests().is_multiple_of(BASELINE_REQUESTS)
     }
 
     /// Decides whether a provisional baseline begins again, goes on, or stands.
     pub(super) fn review(&mut self, now: Time) {
-        let (Stage::Provisional { since, results, at_first_node, has_stalled }, Some(attempts)) =
-            (&mut self.stage, &mut self.attempts)
+        let (Sampling::Provisional { since, results, at_first_node, has_stalled }, Some(attempts)) =
+            (&mut self.sampling, &mut self.attempts)
         else {
             return;
         };
         // The refusals of followers are not in the tally.
         let is_stalled = std::mem::take(has_stalled) && attempts.tally().errors > 0;
         self.stalled += u32::from(is_stalled);
-        if self.stalled > MAX_STALLED {
-            self.stage = Stage::Open;
+        if self.stalled > MAX_STALLED_BASELINES {
+            self.sampling = Sampling::Open;
             return;
         }
         let elapsed = self.clock.active(*since..now);
@@ -266,13 +255,11 @@ impl Baseline {
             self.restarts += 1;
             is_stalled || has_time
         } else {
-            let errors = results.iter().filter(|result| result.is_error()).count();
-            let all = Tally { total: results.len() as u64, errors: errors as u64 };
-            all.share() > SUSPICIOUS_SHARE && elapsed < MIN_TIME
+            is_suspicious(results) && elapsed < SAMPLING_TIME
                 || has_too_many_errors(attempts.tally()) && has_time
         };
         if !stays_provisional {
-            self.stage = Stage::Open;
+            self.sampling = Sampling::Open;
         }
     }
 }

@@ -6,6 +6,7 @@ use rashomon_core::generator::{Generator, Invocation};
 use rashomon_core::recovery::{SampleResult, Signal};
 use rashomon_core::{Call, ClientConnection, Fallback, Kind, NodeId, Op, Outcome, ReasonKind, Time, Value};
 use rashomon_results::Overlap;
+use rashomon_verdict::starvation;
 
 use super::completion::completion_of;
 use super::pool::Open;
@@ -122,7 +123,7 @@ impl Clients<'_> {
         let stalls = self.clock.stalls();
         Completed {
             duration: stalls.active(open.invoked..now),
-            has_stalled: stalls.may_explain(open.invoked..now),
+            has_stalled: starvation::may_explain(&stalls, open.invoked..now),
             open,
             op,
             answered,

@@ -7,6 +7,7 @@ use rashomon_nemesis::Observation;
 use rashomon_results::measurement::Recovery;
 use rashomon_results::{Ended, Note, NoteKind};
 use rashomon_verdict::Incident;
+use rashomon_verdict::starvation;
 
 use super::Interpreter;
 use crate::budget::{SHORTEST_TRIAL, final_waits, fixed_length};
@@ -39,7 +40,7 @@ impl Interpreter<'_> {
         let stalls = self.stalls();
         self.record().ended == Ended::Stalled
             || stalls.total() > MAX_STALLS.max(self.plan.time_limit) && !self.policy.is_by_hand
-            || self.is_over_budget() && stalls.is_starved(Time::ZERO..self.now())
+            || self.is_over_budget() && starvation::is_starved(&stalls, Time::ZERO..self.now())
     }
 
     /// Sets the deadline of the next trial, or ends the trials if another does not fit into the budget.

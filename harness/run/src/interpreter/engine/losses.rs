@@ -9,6 +9,7 @@ use std::time::Duration;
 use rashomon_core::generator::Invocation;
 use rashomon_core::{Kind, Op};
 use rashomon_verdict::Incident;
+use rashomon_verdict::thresholds::START_TIME;
 use rashomon_workloads::Backlog;
 
 use super::Interpreter;
@@ -16,8 +17,6 @@ use crate::interpreter::{Step, serving};
 
 /// The pause before the keys are read again.
 const PAUSE: Duration = Duration::from_millis(500);
-/// See [`Interpreter::time_to_reappear`].
-const RELOAD_TIME: Duration = Duration::from_secs(10);
 /// The anomalies that checkers report for missing work.
 const LOSSES: [&str; 4] = ["lost-element", "lost-record", "lost-write", "unfinished-job"];
 
@@ -68,7 +67,7 @@ impl Interpreter<'_> {
     /// its data after a start. The default recovery timeout is far longer than either needs.
     fn time_to_reappear(&self) -> Duration {
         let system = &self.plan.system;
-        system.settle.max(if system.recovery.is_adaptive { RELOAD_TIME } else { system.recovery.timeout })
+        system.settle.max(if system.recovery.is_adaptive { START_TIME } else { system.recovery.timeout })
     }
 
     /// Whether a `[[known]]` entry may accept missing work.

@@ -3,10 +3,10 @@
 
 use std::time::Duration;
 
-use rashomon_checkers::recovery::Signal;
 use rashomon_core::{FaultId, ReasonKind, Time};
 use rashomon_nemesis::Observation;
 use rashomon_results::{Note, NoteKind};
+use rashomon_verdict::recovery::Signal;
 use rashomon_verdict::recovery::{BacklogFacts, Circumstances, Evidence, Outcome, RecoveryFacts};
 use rashomon_verdict::{DeadlineKind, Incident, Late};
 

@@ -2,15 +2,16 @@
 
 use std::time::Duration;
 
-use rashomon_core::recovery::Signal;
 use rashomon_core::{NodeId, Time, WorldError};
 use rashomon_nemesis::FaultCommand;
 use rashomon_plan::{ExternalProgram, Nemesis};
 use rashomon_results::{Note, NoteKind};
+use rashomon_verdict::recovery::{Signal, has_worked};
+use rashomon_verdict::starvation;
+use rashomon_verdict::thresholds::{MAX_BASELINE_TIME, SAMPLING_TIME};
 use rashomon_verdict::{Failure, Incident};
 
 use super::Interpreter;
-use crate::interpreter::baseline::{MAX_TIME, MIN_TIME, has_worked};
 use crate::interpreter::capabilities::start_health_checks;
 use crate::interpreter::faults::first_start::FirstStarts;
 use crate::interpreter::{Halt, InterpreterError, Report, Step, health, recovery, until};
@@ -171,7 +172,7 @@ impl Interpreter<'_> {
         if self.plan.has_clients() && !self.plan.kinds().is_empty() && self.plan.input.is_none() {
             self.clients.use_planned_rate();
             let time = self.plan.time_limit.min(self.pacing.time_to_prepare());
-            self.gather_requests(time.clamp(MIN_TIME, MAX_TIME))?;
+            self.gather_requests(time.clamp(SAMPLING_TIME, MAX_BASELINE_TIME))?;
             self.drain(&mut ())?;
             if self.workload().final_reads().first().is_some_and(|read| self.baseline.doubts_fallbacks(read))
             {
@@ -205,8 +206,8 @@ impl Interpreter<'_> {
             while !has_worked(self.baseline.signals().of(&signal))
                 && start_health_checks(self.world).contains(&node)
             {
-                if self.baseline.signals().of(&signal).errors > 0 && self.elapsed(start) >= MIN_TIME {
-                    if self.stalls().may_explain(start..self.now()) {
+                if self.baseline.signals().of(&signal).errors > 0 && self.elapsed(start) >= SAMPLING_TIME {
+                    if starvation::may_explain(&self.stalls(), start..self.now()) {
                         self.reporter.incident_once(self.now(), Incident::StalledBaseline);
                     }
                     let text =

@@ -3,9 +3,10 @@
 use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
 
-use rashomon_checkers::recovery::{Limits, SampleResult, Signal, Tally, Timeline, judge};
 use rashomon_core::generator::Invocation;
 use rashomon_core::{Fallback, Kind, NodeId, Op, Phase, Time};
+use rashomon_verdict::recovery::{Limits, SampleResult, Signal, Tally, Timeline, judge, limits};
+use rashomon_verdict::thresholds::MAX_FINAL_READ_TIMEOUTS;
 use rashomon_verdict::{Failure, Incident};
 
 use super::{after, evidence, of_operation};
@@ -17,9 +18,6 @@ const RETRY: Duration = Duration::from_millis(100);
 /// A program gets no request of the workload for this long after a final read has failed. The reads may have
 /// filled its queue or used up its rate limit, and clients that retry would keep it overloaded.
 const REST: Duration = Duration::from_secs(3);
-/// The final reads end if no key has been finished for this many recovery timeouts. Reads can succeed without
-/// finishing, for example if a queue never becomes empty.
-const MAX_TIMEOUTS: u32 = 10;
 /// Some keys take several steps to read, such as a queue. A node gets this many further steps at full speed,
 /// and [`STEPS_PER_OPERATION`] more for each earlier operation of the run. Later steps wait for [`RETRY`], so
 /// that a queue which never becomes empty does not fill the history.
@@ -84,13 +82,13 @@ pub(crate) fn read_all(
     loop {
         let now = run.now();
         let idle = run.elapsed(last_done);
-        if idle >= timeout * MAX_TIMEOUTS {
+        if idle >= timeout * MAX_FINAL_READ_TIMEOUTS {
             for reader in readers.values_mut() {
                 reader.due.take_if(|due| *due <= now);
             }
         }
         let due = send_due_reads(run, &mut readers, &throttles)?;
-        let is_over = due.is_none() && run.is_idle() || idle >= timeout * (MAX_TIMEOUTS + 1);
+        let is_over = due.is_none() && run.is_idle() || idle >= timeout * (MAX_FINAL_READ_TIMEOUTS + 1);
         if is_over || !run.record().crashed.is_empty() {
             break;
         }
@@ -240,7 +238,7 @@ fn readers(
     let timeout = run.baseline().recovery_timeout;
     // With very many keys, reads continue long after the recovery timeout. A single key may still need a
     // failover then, so failures must last half a timeout to count.
-    let limits = Limits { min_failure: timeout / 2, ..Limits::new(timeout) };
+    let limits = Limits { min_failure: timeout / 2, ..limits(timeout, Duration::ZERO) };
     let optional_passes = if by_node.len() == 1 { passes - 1 } else { 0 };
     for (node, reads) in by_node {
         let clients = (reads.len() / READS_PER_CLIENT).min(max_clients).max(1);

@@ -8,7 +8,6 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use rashomon_core::generator::Invocation;
-use rashomon_core::recovery::Limits;
 use rashomon_core::rpc::{MISSING, PENDING};
 use rashomon_core::{Anomaly, Outcome, Value};
 use rashomon_verdict::Failure;
@@ -169,7 +168,7 @@ pub(crate) fn await_first_match(run: &mut Interpreter<'_>) -> Step {
             }
         };
         let waited = run.elapsed(start);
-        if waited >= Limits::new(limit).with_settle(run.plan().system.settle).catch_up_timeout() {
+        if waited >= limit.saturating_add(run.plan().system.settle) {
             let f = &read.f;
             let seconds = waited.as_secs();
             let request = request_line(run, &read);

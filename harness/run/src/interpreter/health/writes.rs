@@ -2,10 +2,10 @@
 
 use std::time::Duration;
 
-use rashomon_checkers::recovery::{Judgement, Limits, SampleResult, Signal, Tally, Timeline, judge};
 use rashomon_core::Op;
 use rashomon_core::generator::Invocation;
 use rashomon_verdict::Failure;
+use rashomon_verdict::recovery::{Judgement, SampleResult, Signal, Tally, Timeline, judge, limits};
 
 use super::{evidence, of_operation};
 use crate::interpreter::baseline::write_result;
@@ -48,7 +48,7 @@ pub(crate) fn await_write(run: &mut Interpreter<'_>, load: &Load) -> Step<bool> 
         return Ok(false);
     }
     let timeout = run.baseline().recovery_timeout;
-    let mut timeline = Timeline::new(run.now(), Limits::new(Duration::MAX));
+    let mut timeline = Timeline::new(run.now(), limits(Duration::MAX, Duration::ZERO));
     timeline.require(Signal::Writes, Tally::default());
     let mut new = NewWrites { timeline, judgement: Judgement::Pending(Signal::Writes), last_failed: None };
     // Try three loads in turn. The first is moderate. In the second, clients send less and wait longer, since
@@ -72,7 +72,7 @@ pub(crate) fn await_write(run: &mut Interpreter<'_>, load: &Load) -> Step<bool> 
         return Ok(false);
     }
     // Apply the timeout only now, so that it cannot end the check before all three loads were tried.
-    new.timeline.limits = Limits::new(timeout);
+    new.timeline.limits = limits(timeout, Duration::ZERO);
     new.timeline.set_stalls(&run.stalls());
     let symptom = format!(
         "no write succeeded for {timeout:?} after all faults were healed{}",

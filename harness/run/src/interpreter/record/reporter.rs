@@ -15,6 +15,7 @@ use rashomon_plan::Plan;
 use rashomon_results::Note;
 use rashomon_results::measurement::min_outage;
 use rashomon_verdict::recovery::{Outcome, RecoveryFacts};
+use rashomon_verdict::thresholds::MAX_FAILED_STARTS;
 use rashomon_verdict::{
     BrokenInvariant, CheckResult, DeadlineKind, Failure, Guarantees, Incident, Late, MAX_KEPT, Observation,
     OtherCause, Record, Rules, Symptom, tolerate,
@@ -22,9 +23,6 @@ use rashomon_verdict::{
 
 use crate::interpreter::{Fallible, Halt, Step};
 use crate::progress::{Event, Observer, Phase};
-
-/// After this many exits in a row without serving a request, a node stays down.
-const MAX_FAILED_STARTS: usize = 3;
 
 /// What a health check, a scenario or the shell can add to the record.
 pub(crate) enum Report {

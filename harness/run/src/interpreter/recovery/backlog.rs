@@ -7,10 +7,10 @@
 
 use std::time::Duration;
 
-use rashomon_checkers::recovery::{Progress, SampleResult, Signal, Tally, Timeline, backlog_progress};
 use rashomon_core::generator::Invocation;
 use rashomon_core::{Fallback, NodeId, Time, Value};
 use rashomon_plan::Plan;
+use rashomon_verdict::recovery::{Progress, SampleResult, Signal, Tally, Timeline, backlog_progress};
 use rashomon_workloads::Backlog;
 
 use super::{OpenTimeline, POLL};
@@ -25,7 +25,9 @@ const MAX_PAUSE: Duration = Duration::from_secs(1);
 
 #[derive(Debug, Default)]
 pub(super) struct BacklogReader {
-    stage: Stage,
+    /// Whether the backlog has made no progress for the recovery timeout. Clients then pause, so that the
+    /// system gets its `settle` time without new work.
+    is_settling: bool,
     /// When the first write after the fault was acknowledged.
     first_write: Option<Time>,
     thread: Option<usize>,
@@ -38,22 +40,13 @@ pub(super) struct BacklogReader {
     is_abandoned: bool,
 }
 
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-enum Stage {
-    #[default]
-    Working,
-    /// The backlog has made no progress for the recovery timeout. Clients pause, so that the system gets its
-    /// `settle` time without new work.
-    Settling,
-}
-
 impl BacklogReader {
     pub(super) fn is_settling(&self) -> bool {
-        self.stage == Stage::Settling
+        self.is_settling
     }
 
     pub(super) fn end_settling(&mut self) {
-        self.stage = Stage::Working;
+        self.is_settling = false;
     }
 
     pub(super) fn is_abandoned(&self) -> bool {
@@ -106,8 +99,7 @@ impl BacklogReader {
         });
         // Pause the clients only if the backlog alone is pending. If requests still fail, they are the
         // better evidence, so clients must keep sending them.
-        let must_settle = !must_drain && is_serving && progress >= Progress::Overdue;
-        self.stage = if must_settle { Stage::Settling } else { Stage::Working };
+        self.is_settling = !must_drain && is_serving && progress >= Progress::Overdue;
         for &node in nodes {
             if backlog.canary().is_none_or(|canary| !canary.nodes.contains(&node)) {
                 timeline.add(&Signal::BacklogAt(node), now..now, SampleResult::Ok);

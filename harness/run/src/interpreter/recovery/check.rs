@@ -1,4 +1,4 @@
-//! A recovery check: the stages in which it asks for samples, until the checker has a judgement.
+//! A recovery check: the stages in which it asks for samples, until there is a judgement.
 //!
 //! ```text
 //! Service -> OpenRequests -> InterruptedKeys -> CatchUp -> passed
@@ -13,13 +13,14 @@
 use std::time::Duration;
 
 use rand::RngExt;
-use rashomon_checkers::recovery::{SampleResult, Signal, Tally};
 use rashomon_core::generator::Invocation;
 use rashomon_core::{ClientConnection, Deadline, Fallback, TestCommand, Time};
+use rashomon_verdict::recovery::{SampleResult, Signal, Tally};
+use rashomon_verdict::thresholds::LONG_RECOVERY;
 
 use super::backlog::choose_canary;
 use super::stale::StaleRead;
-use super::{Command, LONG_RECOVERY, OpenTimeline, POLL, Recovery, Status};
+use super::{Command, OpenTimeline, POLL, Recovery, Status};
 use crate::interpreter::Completed;
 use crate::interpreter::baseline::Baseline;
 use crate::interpreter::clients::{Clients, Request};
@@ -29,7 +30,7 @@ use crate::interpreter::user_tests::WARM_UP_PASSES;
 const WATCH_TIME: Duration = Duration::from_secs(2);
 
 pub(super) struct Check {
-    stage: Stage,
+    stage: CheckStage,
     verify: Verify,
     pausing: Pausing,
     /// When to warn that the recovery takes long.
@@ -37,7 +38,7 @@ pub(super) struct Check {
 }
 
 #[derive(Clone)]
-enum Stage {
+enum CheckStage {
     /// Clients run until nodes, requests and health checks work as before.
     Service,
     /// The requests from before this time must end. One that hangs gives its sample last, so until then the
@@ -75,17 +76,18 @@ pub(crate) enum CheckStep {
     /// The check goes on after these commands.
     Next(Vec<Command>),
     Passed,
-    /// The checker has found an outage beyond the timeout, which has ended the timeline.
+    /// The samples show an outage beyond the timeout, which has ended the timeline.
     Failed,
 }
 
 impl Check {
     pub(super) fn holds_clients(&self) -> bool {
         match self.stage {
-            Stage::Service | Stage::OpenRequests(_) | Stage::NewWrite(_) => false,
-            Stage::InterruptedKeys | Stage::CatchUp | Stage::StaleRead(_) | Stage::NewWriteReads { .. } => {
-                self.pausing == Pausing::Allowed
-            }
+            CheckStage::Service | CheckStage::OpenRequests(_) | CheckStage::NewWrite(_) => false,
+            CheckStage::InterruptedKeys
+            | CheckStage::CatchUp
+            | CheckStage::StaleRead(_)
+            | CheckStage::NewWriteReads { .. } => self.pausing == Pausing::Allowed,
         }
     }
 }
@@ -94,7 +96,8 @@ impl Recovery<'_> {
     /// Begins a check of the open timeline.
     pub(crate) fn begin_check(&mut self, now: Time, verify: Verify, pausing: Pausing) {
         assert!(self.check.is_none(), "checks are not nested");
-        self.check = Some(Check { stage: Stage::Service, verify, pausing, warning_due: now + LONG_RECOVERY });
+        self.check =
+            Some(Check { stage: CheckStage::Service, verify, pausing, warning_due: now + LONG_RECOVERY });
         self.checked_timeline().restart_wait(now);
     }
 
@@ -127,27 +130,33 @@ impl Recovery<'_> {
                 signal.is_of_requests() || matches!(signal, Signal::Ready(_) | Signal::Health(_))
             });
         CheckStep::Next(match self.check().stage.clone() {
-            Stage::Service | Stage::OpenRequests(_) | Stage::CatchUp if is_out_of_service => {
-                self.enter(Stage::Service);
+            CheckStage::Service | CheckStage::OpenRequests(_) | CheckStage::CatchUp if is_out_of_service => {
+                self.enter(CheckStage::Service);
                 self.wait(now)
             }
-            Stage::Service => self.enter(Stage::OpenRequests(now)),
-            Stage::OpenRequests(served) if has_requests && clients.pool.has_open_request(healed..served) => {
+            CheckStage::Service => self.enter(CheckStage::OpenRequests(now)),
+            CheckStage::OpenRequests(served)
+                if has_requests && clients.pool.has_open_request(healed..served) =>
+            {
                 self.wait(now)
             }
-            Stage::OpenRequests(_) if self.check().pausing == Pausing::Never => self.enter(Stage::CatchUp),
-            Stage::OpenRequests(_) => {
+            CheckStage::OpenRequests(_) if self.check().pausing == Pausing::Never => {
+                self.enter(CheckStage::CatchUp)
+            }
+            CheckStage::OpenRequests(_) => {
                 if has_requests {
                     self.interrupted.begin_check(clients);
                 }
-                self.enter(Stage::InterruptedKeys)
+                self.enter(CheckStage::InterruptedKeys)
             }
-            Stage::InterruptedKeys => self.write_interrupted_key(now, baseline, clients),
-            Stage::CatchUp => return self.catch_up(now, clients),
-            Stage::StaleRead(_) => self.enter(Stage::CatchUp),
-            Stage::NewWrite(since) => self.await_new_write(now, since, clients),
-            Stage::NewWriteReads { read, until } if !until.has_passed(now) => self.repeat_read(read, clients),
-            Stage::NewWriteReads { .. } => self.begin_catch_up(now),
+            CheckStage::InterruptedKeys => self.write_interrupted_key(now, baseline, clients),
+            CheckStage::CatchUp => return self.catch_up(now, clients),
+            CheckStage::StaleRead(_) => self.enter(CheckStage::CatchUp),
+            CheckStage::NewWrite(since) => self.await_new_write(now, since, clients),
+            CheckStage::NewWriteReads { read, until } if !until.has_passed(now) => {
+                self.repeat_read(read, clients)
+            }
+            CheckStage::NewWriteReads { .. } => self.begin_catch_up(now),
         })
     }
 
@@ -168,7 +177,7 @@ impl Recovery<'_> {
     }
 
     fn begin_catch_up(&mut self, now: Time) -> Vec<Command> {
-        self.enter(Stage::CatchUp);
+        self.enter(CheckStage::CatchUp);
         self.checked_timeline().restart_wait(now);
         vec![Command::Judge]
     }
@@ -186,7 +195,7 @@ impl Recovery<'_> {
             None if has_stale_reads && open.has(&Signal::Requests) && self.stale.needs_new_write() => {
                 self.stale.observe_catch_up(now);
                 self.checked_timeline().restart_wait(now);
-                self.enter(Stage::NewWrite(now))
+                self.enter(CheckStage::NewWrite(now))
             }
             None if verify == Verify::Due && self.plan.test_command(TestCommand::Verify).is_some() => {
                 self.run_verify(now)
@@ -197,7 +206,7 @@ impl Recovery<'_> {
 
     fn repeat_stale_read(&mut self, now: Time, clients: &mut Clients<'_>) -> Vec<Command> {
         let Some(stale) = self.stale.next().cloned() else { return self.wait(now) };
-        self.enter(Stage::StaleRead(stale.clone()));
+        self.enter(CheckStage::StaleRead(stale.clone()));
         self.repeat_read(stale.read, clients)
     }
 
@@ -207,7 +216,7 @@ impl Recovery<'_> {
             (Some(backlog), Some(stale)) => {
                 let read = Invocation { key: backlog.newest_key(), ..stale.read.clone() };
                 let until = self.clock.deadline(now, self.stale.max_lag + WATCH_TIME);
-                self.enter(Stage::NewWriteReads { read, until })
+                self.enter(CheckStage::NewWriteReads { read, until })
             }
             _ if self.clock.active(since..now) < WATCH_TIME => vec![Command::Wait(POLL)],
             _ => self.begin_catch_up(now),
@@ -253,21 +262,24 @@ impl Recovery<'_> {
         let (Some(open), Some(check)) = (&mut self.open, &self.check) else { return Vec::new() };
         let timeout = open.timeline.limits.timeout;
         let (signal, result, pause) = match &check.stage {
-            Stage::InterruptedKeys => {
+            CheckStage::InterruptedKeys => {
                 let (result, pause) =
                     self.interrupted.observe_answer(&completed, clients.workload(), timeout);
                 (Signal::InterruptedKeys, result, pause)
             }
-            Stage::StaleRead(stale) => {
+            CheckStage::StaleRead(stale) => {
                 let missed = clients.backlog().and_then(|backlog| backlog.missed());
                 let result = self.stale.observe_repetition(stale, &mut completed, missed);
                 (Signal::FreshReads, result, Some(self.stale.pause_after(&completed, self.plan, timeout)))
             }
             // These answers are no samples. They count like those of any other read.
-            Stage::NewWriteReads { .. } => {
+            CheckStage::NewWriteReads { .. } => {
                 return vec![Command::Wait(self.stale.pause_after(&completed, self.plan, timeout))];
             }
-            Stage::Service | Stage::OpenRequests(_) | Stage::CatchUp | Stage::NewWrite(_) => {
+            CheckStage::Service
+            | CheckStage::OpenRequests(_)
+            | CheckStage::CatchUp
+            | CheckStage::NewWrite(_) => {
                 unreachable!("these stages await no answer")
             }
         };
@@ -285,7 +297,7 @@ impl Recovery<'_> {
     }
 
     /// Moves to another stage, which needs no command.
-    fn enter(&mut self, stage: Stage) -> Vec<Command> {
+    fn enter(&mut self, stage: CheckStage) -> Vec<Command> {
         self.check().stage = stage;
         if self.check().holds_clients() {
             self.backlog.end_settling();

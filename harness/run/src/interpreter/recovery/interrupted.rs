@@ -8,9 +8,9 @@ use std::collections::VecDeque;
 use std::ops::Range;
 use std::time::Duration;
 
-use rashomon_checkers::recovery::{SampleResult, Timeline};
 use rashomon_core::generator::Invocation;
 use rashomon_core::{Kind, ReasonKind, Time};
+use rashomon_verdict::recovery::{SampleResult, Timeline};
 use rashomon_workloads::Workload;
 
 use super::POLL;
@@ -116,7 +116,7 @@ impl InterruptedWrites {
             let (interrupted, span) = self.due.front()?;
             // If this operation often fails without a fault, the key may never have accepted it.
             let write =
-                clients.write_again(interrupted).filter(|write| baseline.signals().is_reliable(write));
+                clients.write_again(interrupted).filter(|write| baseline.signals().is_reliable(&write.f));
             if let Some(write) = write {
                 self.last_checked = span.clone();
                 let servers = clients.servers(interrupted);

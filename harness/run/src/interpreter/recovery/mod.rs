@@ -7,8 +7,8 @@
 //! 2. A fault opens a [`Timeline`] with those signals (`timeline`), and all results go into it (`samples`).
 //! 3. When the trial's faults are healed, a *recovery check* asks for the samples that are still missing
 //!    (`check`). It waits for a judgement, however little time the run has left.
-//! 4. The [recovery checker](rashomon_checkers::recovery) judges the timeline regularly. If it finds a
-//!    recovery, the next trial begins, and the timeline stays open until that trial's fault. If it finds an
+//! 4. The [rules of recovery](rashomon_verdict::recovery) judge the timeline regularly. If they find a
+//!    recovery, the next trial begins, and the timeline stays open until that trial's fault. If they find an
 //!    outage beyond the timeout, the timeline ends at once.
 //! 5. Each timeline is stored when it ends. The [judge](rashomon_verdict::recovery) decides from the stored
 //!    samples whether the system is at fault.
@@ -26,12 +26,13 @@ mod stale;
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use rashomon_checkers::recovery::{Judgement, Signal, Timeline};
 use rashomon_core::{ActiveClock, FaultId, NodeId, Time};
 use rashomon_plan::{Plan, SystemKind};
 use rashomon_results::measurement;
 use rashomon_verdict::Incident;
 use rashomon_verdict::recovery::Outcome;
+use rashomon_verdict::recovery::{Judgement, Signal, Timeline};
+use rashomon_verdict::thresholds::LONG_RECOVERY;
 
 use super::baseline::Baseline;
 use super::clients::{Clients, Request};
@@ -45,8 +46,6 @@ pub(super) use timeline::{EndedTimeline, LastError, Requests};
 
 /// The shortest time between two judgements.
 pub(super) const POLL: Duration = Duration::from_millis(20);
-/// A healthy system gives enough samples within this time. A recovery that takes longer may be failing.
-const LONG_RECOVERY: Duration = Duration::from_secs(10);
 
 /// What the interpreter must do for a recovery, in the order of the commands.
 pub(super) enum Command {
@@ -71,7 +70,7 @@ pub(super) struct Recovery<'a> {
     clock: ActiveClock,
     nodes: Vec<NodeId>,
     purpose: Purpose,
-    stage: Stage,
+    period: Period,
     status: Status,
     open: Option<OpenTimeline>,
     /// The check that is waiting for a judgement.
@@ -99,7 +98,7 @@ enum Purpose {
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Stage {
+enum Period {
     /// Faults open no timeline. This applies to the faults of the first start, of a shell and of scenarios.
     Off,
     /// Before the first fault.
@@ -148,7 +147,7 @@ impl<'a> Recovery<'a> {
             plan,
             nodes,
             purpose,
-            stage: Stage::Off,
+            period: Period::Off,
             status: Status::Recovered,
             open: None,
             check: None,
@@ -163,9 +162,9 @@ impl<'a> Recovery<'a> {
 
     /// Follows the faults from now on, if the run has a use for that.
     pub(super) fn start(&mut self, now: Time) {
-        assert!(self.stage == Stage::Off, "the baseline begins only once, before the first fault");
+        assert!(self.period == Period::Off, "the baseline begins only once, before the first fault");
         if self.purpose != Purpose::None {
-            self.stage = Stage::Baseline { health_checks_due: now };
+            self.period = Period::Baseline { health_checks_due: now };
             self.stale = StaleReads::new(self.plan.system.settle, now, self.clock.clone());
         }
     }
@@ -173,7 +172,7 @@ impl<'a> Recovery<'a> {
     /// Ignores all further faults.
     pub(super) fn stop(&mut self) {
         assert!(self.check.is_none(), "the faults end during a recovery check");
-        self.stage = Stage::Off;
+        self.period = Period::Off;
     }
 
     /// Whether the system must recover from each fault within a deadline.
@@ -182,12 +181,12 @@ impl<'a> Recovery<'a> {
     }
 
     pub(super) fn is_in_baseline(&self) -> bool {
-        matches!(self.stage, Stage::Baseline { .. })
+        matches!(self.period, Period::Baseline { .. })
     }
 
     /// Whether the first fault has begun, so that recovery checks are now responsible for failed requests.
     pub(super) fn is_after_first_fault(&self) -> bool {
-        self.stage == Stage::Faults && self.is_enforced()
+        self.period == Period::Faults && self.is_enforced()
     }
 
     pub(super) fn status(&self) -> Status {
@@ -248,7 +247,7 @@ impl<'a> Recovery<'a> {
 
     /// Whether a fault that begins `now` needs a new timeline. Overlapping faults share one.
     pub(super) fn needs_new_timeline(&self, now: Time) -> bool {
-        self.stage != Stage::Off && self.timeline().is_none_or(|timeline| timeline.healed <= now)
+        self.period != Period::Off && self.timeline().is_none_or(|timeline| timeline.healed <= now)
     }
 
     /// Begins an empty timeline with the signals that must work.
@@ -268,8 +267,8 @@ impl<'a> Recovery<'a> {
     pub(super) fn observe_injection(&mut self, id: FaultId) {
         self.stale.observe_injection();
         self.recycling.clear();
-        if self.stage != Stage::Off {
-            self.stage = Stage::Faults;
+        if self.period != Period::Off {
+            self.period = Period::Faults;
             self.status = Status::Unchecked;
             self.open.as_mut().expect("a timeline is open").timeline.faults.push(id);
             self.interrupted.observe_injection();
@@ -284,7 +283,7 @@ impl<'a> Recovery<'a> {
         baseline: &Baseline,
         clients: &mut Clients<'_>,
     ) -> Vec<Command> {
-        match (&mut self.open, &mut self.stage) {
+        match (&mut self.open, &mut self.period) {
             (Some(open), _) if open.timeline.healed <= now => {
                 let is_judged = open.take_due_judgement(now);
                 let mut commands = Vec::from_iter(self.sample_backlog(now, baseline, clients));
@@ -293,7 +292,7 @@ impl<'a> Recovery<'a> {
                 }
                 commands
             }
-            (None, Stage::Baseline { health_checks_due }) if now >= *health_checks_due && !is_measured => {
+            (None, Period::Baseline { health_checks_due }) if now >= *health_checks_due && !is_measured => {
                 *health_checks_due = now + POLL;
                 vec![Command::CheckHealth]
             }

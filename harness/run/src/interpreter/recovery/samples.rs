@@ -2,8 +2,9 @@
 
 use std::ops::Range;
 
-use rashomon_checkers::recovery::{Limits, SampleResult, Signal};
 use rashomon_core::{Kind, NodeId, ProcessExit, Reason, Time};
+use rashomon_verdict::recovery::{SampleResult, Signal};
+use rashomon_verdict::thresholds::WINDOW;
 
 use super::{Check, Command, Recovery, Status};
 use crate::interpreter::Completed;
@@ -45,9 +46,9 @@ impl Recovery<'_> {
             self.status = Status::Unchecked;
         }
         if let Some(open) = &mut self.open
-            && open.timeline.limits.window < Limits::WINDOW
+            && open.timeline.limits.window < WINDOW
         {
-            open.timeline.limits.window = Limits::WINDOW;
+            open.timeline.limits.window = WINDOW;
             clients.use_planned_rate();
         }
     }

@@ -9,10 +9,11 @@
 use std::collections::VecDeque;
 use std::time::Duration;
 
-use rashomon_checkers::recovery::SampleResult;
 use rashomon_core::generator::Invocation;
 use rashomon_core::{ActiveClock, Deadline, Kind, Time, Value};
 use rashomon_plan::Plan;
+use rashomon_verdict::recovery::SampleResult;
+use rashomon_verdict::thresholds::{MIN_LAG, START_TIME};
 
 use super::POLL;
 use crate::interpreter::Completed;
@@ -21,17 +22,13 @@ use crate::interpreter::clients::throttle::Throttle;
 
 /// How many of the latest stale reads a check repeats.
 const MAX_READS: usize = 8;
-/// A replica may lag for this long even if `settle` is shorter.
-const MIN_SETTLE: Duration = Duration::from_secs(1);
-/// At the start of a run, replicas get this long to copy their first state.
-const START_TIME: Duration = Duration::from_secs(10);
 
 /// The reads with a stale answer since the latest fault.
 #[derive(Debug)]
 pub(super) struct StaleReads {
     /// For how long a replica may lack a write.
     pub(super) max_lag: Duration,
-    stage: Stage,
+    copying: Copying,
     reads: VecDeque<StaleRead>,
     throttle: Throttle,
     clock: ActiveClock,
@@ -39,7 +36,7 @@ pub(super) struct StaleReads {
 
 /// Which writes a replica may still be copying.
 #[derive(Debug)]
-enum Stage {
+enum Copying {
     /// Any write, but only until this time.
     Start(Deadline),
     /// Any write.
@@ -60,8 +57,8 @@ pub(super) struct StaleRead {
 impl StaleReads {
     pub(super) fn new(settle: Duration, start: Time, clock: ActiveClock) -> StaleReads {
         StaleReads {
-            max_lag: settle.max(MIN_SETTLE),
-            stage: Stage::Start(clock.deadline(start, START_TIME)),
+            max_lag: settle.max(MIN_LAG),
+            copying: Copying::Start(clock.deadline(start, START_TIME)),
             reads: VecDeque::new(),
             throttle: Throttle::default(),
             clock,
@@ -69,7 +66,7 @@ impl StaleReads {
     }
 
     pub(super) fn observe_injection(&mut self) {
-        self.stage = Stage::AfterFault;
+        self.copying = Copying::AfterFault;
         self.reads.clear();
         self.throttle = Throttle::default();
     }
@@ -91,10 +88,10 @@ impl StaleReads {
             self.reads.push_front(StaleRead { read, has_reappeared: false });
             self.reads.truncate(MAX_READS);
         }
-        let may_be_catching_up = match self.stage {
-            Stage::Start(ref end) => !end.has_passed(completed.op.time),
-            Stage::AfterFault => true,
-            Stage::CaughtUp(time) => missed.is_some_and(|shown| shown < time),
+        let may_be_catching_up = match self.copying {
+            Copying::Start(ref end) => !end.has_passed(completed.op.time),
+            Copying::AfterFault => true,
+            Copying::CaughtUp(time) => missed.is_some_and(|shown| shown < time),
         };
         (!may_be_catching_up).then_some(SampleResult::of(!is_stale))
     }
@@ -126,11 +123,11 @@ impl StaleReads {
 
     /// Whether a node has caught up with its stale reads, but no new write has been followed since.
     pub(super) fn needs_new_write(&self) -> bool {
-        !matches!(self.stage, Stage::CaughtUp(_)) && self.reads.iter().any(|read| read.has_reappeared)
+        !matches!(self.copying, Copying::CaughtUp(_)) && self.reads.iter().any(|read| read.has_reappeared)
     }
 
     pub(super) fn observe_catch_up(&mut self, now: Time) {
-        self.stage = Stage::CaughtUp(now);
+        self.copying = Copying::CaughtUp(now);
     }
 
     /// The pause that keeps repeated reads to the plan's rate, and slows them down after errors.

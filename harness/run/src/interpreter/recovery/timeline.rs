@@ -2,11 +2,11 @@
 
 use std::collections::BTreeMap;
 
-use rashomon_checkers::recovery::{Judgement, Limits, SampleResult, Signal, Tally, Timeline, judge};
 use rashomon_core::generator::Invocation;
 use rashomon_core::{NodeId, Op, Reason, Stalls, Time};
 use rashomon_plan::Plan;
 use rashomon_results::measurement::Recovery;
+use rashomon_verdict::recovery::{Judgement, SampleResult, Signal, Tally, Timeline, judge, limits};
 
 use super::POLL;
 use crate::interpreter::Completed;
@@ -63,7 +63,7 @@ impl OpenTimeline {
         requests: Requests,
         baseline: &Baseline,
     ) -> OpenTimeline {
-        let mut limits = Limits::new(baseline.recovery_timeout).with_settle(plan.system.settle);
+        let mut limits = limits(baseline.recovery_timeout, plan.system.settle);
         if requests == Requests::OneOfEach {
             limits.window = 1;
         }

@@ -3,8 +3,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use rashomon_checkers::recovery::{Judgement, Limits, SampleResult, Signal, Tally, Timeline, judge};
 use rashomon_core::{Kind, NodeId, Op, Time};
+use rashomon_verdict::recovery::{Judgement, Limits, SampleResult, Signal, Tally, Timeline, judge, limits};
 use rashomon_verdict::{DeadlineKind, Failure, Incident};
 
 use crate::interpreter::{Completed, Halt, Interpreter, Step, Watcher};
@@ -121,7 +121,7 @@ pub(super) fn await_service_for(
 ) -> Step {
     let timeout = run.calm_from().since(run.now()) + grace;
     let mut timeline =
-        Timeline::new(run.now(), Limits { min_failure: Duration::ZERO, ..Limits::new(timeout) });
+        Timeline::new(run.now(), Limits { min_failure: Duration::ZERO, ..limits(timeout, Duration::ZERO) });
     timeline.require(Signal::Scenario, Tally::default());
     loop {
         let start = run.now();

@@ -11,16 +11,8 @@ use std::time::Duration;
 
 use rashomon_core::{ActiveClock, FaultId, NodeId, Time};
 use rashomon_verdict::InjectedFault;
-
-use super::FACTOR;
-
-/// A sample is blocked if it takes this much longer than the slowest one before the first fault.
-const BLOCKED: Duration = Duration::from_millis(500);
-/// The number of extra errors that are put down to chance, for a source that also fails without a fault. For
-/// any other source, one error is.
-const CHANCE_ERRORS: f64 = 4.0;
-/// Consecutive errors count as an effect of the fault if their probability without a fault is below this.
-const CHANCE: f64 = 0.001;
+use rashomon_verdict::starvation;
+use rashomon_verdict::thresholds::{BLOCKED, CHANCE, CHANCE_ERRORS, NOTICED_FACTOR};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Source {
@@ -49,8 +41,11 @@ impl Samples {
 
     fn are_worse_than(self, baseline: Samples) -> bool {
         let share = baseline.errors as f64 / baseline.total.max(1) as f64;
-        let allowed =
-            if baseline.errors == 0 { 1.0 } else { self.total as f64 * share * FACTOR + CHANCE_ERRORS };
+        let allowed = if baseline.errors == 0 {
+            1.0
+        } else {
+            self.total as f64 * share * NOTICED_FACTOR + CHANCE_ERRORS
+        };
         self.errors as f64 > allowed
             || self.streak > 1 && share.powi(self.streak) < CHANCE
             || self.slowest > baseline.slowest + BLOCKED
@@ -58,7 +53,7 @@ impl Samples {
 }
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-enum Stage {
+enum Attribution {
     /// During the warm-up, and if the program has only one service.
     #[default]
     Off,
@@ -71,7 +66,7 @@ enum Stage {
 
 #[derive(Debug, Default)]
 pub(super) struct Absence {
-    stage: Stage,
+    attribution: Attribution,
     /// The samples before the first fault.
     baseline: BTreeMap<Source, Samples>,
     /// The samples taken while the latest fault was active.
@@ -88,20 +83,21 @@ impl Absence {
     }
 
     pub(super) fn begin(&mut self) {
-        self.stage = Stage::Baseline;
+        self.attribution = Attribution::Baseline;
     }
 
     /// Ends the samples that later ones are compared with.
     pub(super) fn close_baseline(&mut self) {
-        if self.stage == Stage::Baseline {
-            self.stage = Stage::Unattributed;
+        if self.attribution == Attribution::Baseline {
+            self.attribution = Attribution::Unattributed;
         }
     }
 
     pub(super) fn observe_injection(&mut self, id: FaultId, is_alone: bool, has_recovered: bool) {
-        if self.stage != Stage::Off {
+        if self.attribution != Attribution::Off {
             let is_healthy = self.failing.is_empty() || has_recovered;
-            self.stage = if is_alone && is_healthy { Stage::SingleFault(id) } else { Stage::Unattributed };
+            self.attribution =
+                if is_alone && is_healthy { Attribution::SingleFault(id) } else { Attribution::Unattributed };
             self.samples.clear();
         }
     }
@@ -114,9 +110,9 @@ impl Absence {
         is_error: bool,
         faults: &[InjectedFault],
     ) {
-        let Absence { stage, baseline, samples, failing, noticed, clock } = self;
+        let Absence { attribution, baseline, samples, failing, noticed, clock } = self;
         // After a long stall, requests may fail although they do not depend on the absent service.
-        if *stage == Stage::Off || clock.stalls().has_long_stall(span.clone()) {
+        if *attribution == Attribution::Off || starvation::has_long_stall(&clock.stalls(), span.clone()) {
             return;
         }
         if is_error {
@@ -125,7 +121,7 @@ impl Absence {
             failing.remove(&source);
         }
         let baseline = baseline.entry(source).or_default();
-        if *stage == Stage::Baseline {
+        if *attribution == Attribution::Baseline {
             // Ignore the duration of errors. If a timeout were the slowest sample of the baseline, no later
             // request could count as blocked.
             baseline.add(if is_error { Duration::ZERO } else { clock.active(span) }, is_error);
@@ -133,7 +129,7 @@ impl Absence {
         }
         let Some((last, earlier)) = faults.split_last() else { return };
         let is_own = matches!(source, Source::Health(node) if last.nodes.contains(&node));
-        if *stage != Stage::SingleFault(last.id)
+        if *attribution != Attribution::SingleFault(last.id)
             || !last.kind.is_outage()
             || span.start >= last.until
             || is_own
@@ -157,7 +153,7 @@ impl Absence {
 
     /// Whether this fault keeps a service away, and nothing has noticed that yet.
     pub(super) fn is_unnoticed(&self, fault: &InjectedFault) -> bool {
-        self.stage != Stage::Off
+        self.attribution != Attribution::Off
             && fault.until == Time::MAX
             && fault.services.iter().any(|name| !self.is_noticed(name))
     }

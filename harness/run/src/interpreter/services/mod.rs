@@ -15,6 +15,7 @@ use rashomon_core::{
 use rashomon_plan::{ExternalProgram, Plan};
 use rashomon_results::services::Observed;
 use rashomon_results::{Note, NoteKind, UntestedFault};
+use rashomon_verdict::starvation;
 use rashomon_verdict::{InjectedFault, Record};
 
 use super::Completed;
@@ -22,9 +23,6 @@ use super::clients::pool::Open;
 use absence::{Absence, Source};
 use outages::Outages;
 use traffic::TestTraffic;
-
-/// Errors and traffic count as increased if they exceed this multiple of their usual amount.
-const FACTOR: f64 = 2.0;
 
 pub(super) struct Services<'a> {
     plan: &'a Plan,
@@ -173,7 +171,7 @@ impl<'a> Services<'a> {
                     && fault.services == [service]
                     && self.roles.nodes(service).iter().all(|node| fault.nodes.contains(node))
                     && fault.until < Time::MAX
-                    && !record.stalls.has_long_stall(fault.from..fault.until)
+                    && !starvation::has_long_stall(&record.stalls, fault.from..fault.until)
             })
         };
         let unobserved = self.names.iter().filter(|name| self.observer_of(name) == Observed::No);

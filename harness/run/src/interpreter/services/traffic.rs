@@ -7,8 +7,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use rashomon_core::{Link, NodeId, Roles, TestCommand};
-
-use super::FACTOR;
+use rashomon_verdict::thresholds::NOTICED_FACTOR;
 
 /// The traffic of the idle system is measured for as long as `verify` takes, within these bounds.
 pub(crate) const MIN_IDLE_TIME: Duration = Duration::from_secs(2);
@@ -88,9 +87,9 @@ impl Traffic {
     /// Whether these nodes have sent much more than in the `idle` system.
     fn reaches(&self, nodes: &[NodeId], idle: &Traffic) -> bool {
         let unseen = if self.time > idle.time { HEARTBEAT / idle.time.as_secs_f64() } else { 0.0 };
-        self.rates
-            .iter()
-            .any(|(link, rate)| nodes.contains(&link.from) && *rate > idle.rate(*link) * FACTOR + unseen)
+        self.rates.iter().any(|(link, rate)| {
+            nodes.contains(&link.from) && *rate > idle.rate(*link) * NOTICED_FACTOR + unseen
+        })
     }
 }
 

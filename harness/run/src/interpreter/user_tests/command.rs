@@ -16,7 +16,7 @@ const SKIPPED: &str = "exited with status 0, but got no reply from any node";
 
 /// At most one command runs at a time.
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub(super) enum Stage {
+pub(super) enum Activity {
     Idle,
     /// A command, and its process in the history.
     Running(TestCommand, u64),
@@ -24,10 +24,10 @@ pub(super) enum Stage {
 
 impl Suite<'_> {
     pub(super) fn start_test(&mut self, run: &mut dyn TestRunner, command: TestCommand) -> Fallible {
-        assert!(self.stage == Stage::Idle, "`{command}` starts while another command of [tests] runs");
+        assert!(self.activity == Activity::Idle, "`{command}` starts while another command of [tests] runs");
         self.started = run.now();
         self.replies_at_start = run.replies();
-        self.stage = Stage::Running(command, run.begin_command());
+        self.activity = Activity::Running(command, run.begin_command());
         self.record(run, Kind::Invoke, None)?;
         Ok(run.commands()?.start_test(command)?)
     }
@@ -59,7 +59,7 @@ impl Suite<'_> {
         run: &mut dyn TestRunner,
     ) -> Fallible<Option<Result<(), TestFailure>>> {
         let result = run.commands()?.test_result();
-        let (Stage::Running(command, _), Some(mut result)) = (self.stage, result) else {
+        let (Activity::Running(command, _), Some(mut result)) = (self.activity, result) else {
             return Ok(None);
         };
         let has_reply = self.has_reply(run);
@@ -82,7 +82,7 @@ impl Suite<'_> {
         }
         let end = result.as_ref().err().map(|failure| failure.ending.as_str());
         self.record(run, if is_ok { Kind::Ok } else { Kind::Info }, end)?;
-        self.stage = Stage::Idle;
+        self.activity = Activity::Idle;
         Ok(Some(result))
     }
 
@@ -92,7 +92,7 @@ impl Suite<'_> {
         if self.plan.has_clients() {
             return Ok(());
         }
-        let Stage::Running(command, process) = self.stage else { unreachable!("a command runs") };
+        let Activity::Running(command, process) = self.activity else { unreachable!("a command runs") };
         let (value, error) =
             if kind == Kind::Ok { (end.into(), None) } else { (Value::Null, end.map(str::to_owned)) };
         let op = Op::new(Process::Client(process), kind, command.to_string(), value);

@@ -6,7 +6,7 @@ use rashomon_core::TestCommand::Load;
 use rashomon_core::{TestFailure, Time};
 use rashomon_verdict::Incident;
 
-use super::command::{POLL, Stage};
+use super::command::{Activity, POLL};
 use super::{PAUSE, Suite, TestRunner, note};
 use crate::interpreter::Step;
 
@@ -29,7 +29,9 @@ impl Suite<'_> {
     pub(crate) fn repeat_load(&mut self, run: &mut dyn TestRunner, is_needed: bool) -> Step {
         if self.plan.test_command(Load).is_some() {
             self.poll_test(run)?;
-            if is_needed && self.stage == Stage::Idle && run.active(self.started..run.now()) >= LOAD_INTERVAL
+            if is_needed
+                && self.activity == Activity::Idle
+                && run.active(self.started..run.now()) >= LOAD_INTERVAL
             {
                 self.start_test(run, Load)?;
             }
@@ -39,7 +41,7 @@ impl Suite<'_> {
 
     pub(super) fn load_once(&mut self, run: &mut dyn TestRunner) -> Step<Result<(), TestFailure>> {
         self.resume_load(run)?;
-        if self.stage == Stage::Idle && self.plan.test_command(Load).is_some() {
+        if self.activity == Activity::Idle && self.plan.test_command(Load).is_some() {
             self.start_test(run, Load)?;
         }
         self.end_load(run)
@@ -48,7 +50,7 @@ impl Suite<'_> {
     /// Starts `load` again if an earlier run of it got a reply, and waits for its first reply. A load
     /// generator may need seconds to start.
     pub(crate) fn resume_load(&mut self, run: &mut dyn TestRunner) -> Step {
-        if !self.answered.contains(&Load) || self.stage != Stage::Idle {
+        if !self.answered.contains(&Load) || self.activity != Activity::Idle {
             return Ok(());
         }
         self.start_test(run, Load)?;
@@ -63,7 +65,7 @@ impl Suite<'_> {
     /// Waits for `load` to finish, since `verify` may need its last output. Interrupts a `load` that does not
     /// end by itself.
     pub(crate) fn end_load(&mut self, run: &mut dyn TestRunner) -> Step<Result<(), TestFailure>> {
-        if self.stage == Stage::Idle {
+        if self.activity == Activity::Idle {
             return Ok(Ok(()));
         }
         let wait = if self.load == LoadLength::Endless { Duration::ZERO } else { LOAD_WAIT };

@@ -18,7 +18,7 @@ use rashomon_results::{Note, NoteKind};
 use rashomon_verdict::Incident;
 
 use super::{Fallible, InterpreterError, Report, Step};
-use command::{Stage, shortened};
+use command::{Activity, shortened};
 use load::LoadLength;
 pub(crate) use verify::VerifyResults;
 
@@ -66,7 +66,7 @@ pub(crate) struct Suite<'a> {
     plan: &'a Plan,
     /// Where the system file defines `verify`, or else `load`.
     place: &'a str,
-    stage: Stage,
+    activity: Activity,
     /// When the last command started.
     started: Time,
     /// How many replies the nodes had sent to clients by then, if the network can count them.
@@ -85,7 +85,7 @@ impl<'a> Suite<'a> {
         Some(Suite {
             plan,
             place: plan.test_command(Verify).or(plan.test_command(Load))?,
-            stage: Stage::Idle,
+            activity: Activity::Idle,
             started: Time::ZERO,
             replies_at_start: None,
             answered: Vec::new(),

@@ -3,7 +3,6 @@
 use std::time::Duration;
 
 use rashomon_core::TestCommand::Verify;
-use rashomon_core::recovery::Limits;
 use rashomon_core::{TestFailure, Time};
 use rashomon_results::{Note, NoteKind, counted};
 
@@ -65,7 +64,7 @@ impl Suite<'_> {
         timeout: Duration,
     ) -> Step<Result<(), TestFailure>> {
         let start = run.now();
-        let limit = Limits::new(timeout).with_settle(self.plan.system.settle).catch_up_timeout();
+        let limit = timeout.saturating_add(self.plan.system.settle);
         while let Err(failure) = self.attempt_verify(run)? {
             if run.active(start..self.started) >= limit || failure.status == Some(NOT_FOUND) {
                 return Ok(Err(failure));

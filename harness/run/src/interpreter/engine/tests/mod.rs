@@ -24,6 +24,7 @@ use rashomon_results::measurement::{Metric, Reading};
 use rashomon_results::{Ended, ScheduleEntry, StoreError};
 use rashomon_systems::raft;
 use rashomon_verdict::check::Limits;
+use rashomon_verdict::starvation;
 use rashomon_verdict::{CheckedRun, Facts, Record, judge};
 use rashomon_workloads::Register;
 
@@ -524,7 +525,7 @@ fn run_queue(plan_text: &str, percent: u32, skipped: usize, full: Time) -> Recor
 /// Asserts that the final reads were done, and that the judge will not call the work lost which they lack.
 fn assert_starved_with_final_reads(record: &Record) {
     assert!(!record.final_reads.is_empty());
-    assert!(record.stalls.is_starved(record.settling.clone().unwrap()));
+    assert!(starvation::is_starved(&record.stalls, record.settling.clone().unwrap()));
     assert_eq!((anomalies(record).len(), verdict(record).problems[0].cause), (0, Cause::Starved));
 }
 

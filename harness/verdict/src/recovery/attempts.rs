@@ -3,15 +3,13 @@
 use std::borrow::Cow;
 use std::collections::BTreeMap;
 
-use rashomon_checkers::recovery::Tally;
 use rashomon_core::{Kind, NodeId};
 
-use super::has_worked;
-use crate::interpreter::Completed;
+use super::{SampleResult, Tally, has_worked};
 
 /// The first attempts of requests.
 #[derive(Debug, Default)]
-pub(super) struct Attempts {
+pub struct Attempts {
     by_operation: BTreeMap<Cow<'static, str>, BTreeMap<NodeId, NodeAttempts>>,
 }
 
@@ -24,19 +22,18 @@ struct NodeAttempts {
 }
 
 impl Attempts {
-    pub(super) fn add(&mut self, completed: &Completed) {
-        let result = completed.result_without_retries();
-        let by_node = self.by_operation.entry(completed.open.invocation.f.clone()).or_default();
-        let node = by_node.entry(completed.open.first).or_default();
+    /// Counts the first attempt of an operation, which went to this node.
+    pub fn add(&mut self, operation: Cow<'static, str>, node: NodeId, result: SampleResult, kind: Kind) {
+        let node = self.by_operation.entry(operation).or_default().entry(node).or_default();
         node.all.add(result, 1);
-        if completed.op.kind == Kind::Info {
+        if kind == Kind::Info {
             node.indeterminate.add(result, 1);
         }
     }
 
     /// Counts the attempts. Leaves out the refusals of a node that never executes an operation which other
     /// nodes do, as followers refuse writes.
-    pub(super) fn tally(&self) -> Tally {
+    pub fn tally(&self) -> Tally {
         let mut sum = Tally::default();
         for by_node in self.by_operation.values() {
             let has_server = by_node.values().any(|node| has_worked(node.all));

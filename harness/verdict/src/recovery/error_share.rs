@@ -8,18 +8,10 @@
 use rashomon_core::Time;
 
 use super::{
-    CHANCE, Outage, Sample, SampleResult, Series, Signal, State, Tally, Timeline, allowed_share, is_overdue,
+    Outage, Sample, SampleResult, Series, Signal, State, Tally, Timeline, allowed_share, is_overdue,
     new_outage,
 };
-
-/// The minimum number of results over which the error rate of the `verify` command is measured, once it has
-/// failed.
-const VERIFY_WINDOW: u64 = 10;
-/// The minimum number of results for the error rate of a health check, once it has failed.
-const HEALTH_WINDOW: u64 = 4;
-/// A slow system cannot fill the window in time, so it needs only the usual number of samples divided by
-/// this.
-const SLOW_DIVISOR: u64 = 4;
+use crate::thresholds::{CHANCE, HEALTH_WINDOW, SLOW_DIVISOR, VERIFY_WINDOW};
 
 /// The time during which the window has had too many errors.
 struct BadPeriod {

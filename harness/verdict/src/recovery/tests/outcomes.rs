@@ -2,16 +2,14 @@
 
 use std::time::Duration;
 
-use rashomon_checkers::recovery::{Limits, SampleResult, Tally};
-
-use super::*;
-use crate::DeadlineKind;
+use crate::recovery::*;
+use crate::{DeadlineKind, Guarantees, Incident, Late, OtherCause, Record};
 
 const TIMEOUT: Duration = Duration::from_secs(10);
 
 /// A recovery in which a signal has this result for twice the timeout.
 fn recovery(signal: &Signal, result: SampleResult, change: fn(&mut Circumstances)) -> RecoveryFacts {
-    let mut timeline = Timeline::new(Time::ZERO, Limits::new(TIMEOUT));
+    let mut timeline = Timeline::new(Time::ZERO, limits(TIMEOUT, Duration::ZERO));
     timeline.require(signal.clone(), Tally::default());
     for second in 0..=20 {
         let end = Time::ZERO + Duration::from_secs(second);
@@ -55,7 +53,7 @@ fn a_crash_or_an_active_fault_may_explain_an_outage() {
 }
 
 #[test]
-fn skipped_tests_excuse_only_verify() {
+fn skipped_tests_explain_only_a_failed_verify() {
     let skipped = |signal| failing(signal, |run| run.is_verify_skipped = true);
     assert!(matches!(skipped(&Signal::Verify), Outcome::Inconclusive(Incident::VerifySkipped)));
     assert!(matches!(skipped(&Signal::Requests), Outcome::Missed(_)));

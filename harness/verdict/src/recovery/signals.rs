@@ -2,20 +2,16 @@
 
 use std::collections::BTreeMap;
 
-use rashomon_checkers::recovery::{SampleResult, Signal, Tally};
-use rashomon_core::generator::Invocation;
+use super::{SampleResult, Signal, Tally};
+use crate::thresholds::MAX_UNRELIABLE_SHARE;
 
-/// If at most one in this many requests of an operation failed or was redirected in the baseline, every node
-/// must execute that operation itself after a fault.
-const MAX_PASSED_ON: u64 = 10;
-/// The largest share of errors in the baseline with which an operation counts as reliable.
-const RELIABLE_SHARE: f64 = 0.1;
-
+/// The results of each signal in the baseline.
 #[derive(Debug, Default)]
-pub(crate) struct SignalBaseline(BTreeMap<Signal, Tally>);
+pub struct SignalBaseline(BTreeMap<Signal, Tally>);
 
 impl SignalBaseline {
-    pub(super) fn add(&mut self, signal: Signal, result: SampleResult) {
+    /// Counts a result.
+    pub fn add(&mut self, signal: Signal, result: SampleResult) {
         // Leave throttled requests out. If the test has exhausted a rate limit, the baseline would otherwise
         // allow just as many real errors later.
         if signal == Signal::Requests && result == SampleResult::Throttled {
@@ -24,33 +20,36 @@ impl SignalBaseline {
         self.0.entry(signal).or_default().add(SampleResult::of(result == SampleResult::Ok), 1);
     }
 
-    pub(super) fn requests(&self) -> u64 {
+    /// The number of requests.
+    pub fn requests(&self) -> u64 {
         self.of(&Signal::Requests).total
     }
 
     /// Whether any request has failed, or was passed on to another node.
-    pub(super) fn has_errors(&self) -> bool {
+    pub fn has_errors(&self) -> bool {
         self.0.iter().any(|(signal, results)| {
             matches!(signal, Signal::Requests | Signal::OperationAt(..)) && results.errors > 0
         })
     }
 
-    pub(super) fn forget_requests(&mut self) {
+    /// Discards the results of requests, and keeps those of health checks.
+    pub fn forget_requests(&mut self) {
         self.0.retain(|signal, _| !signal.is_of_requests());
     }
 
-    /// Whether operations with the name of this one have nearly always been answered.
-    pub(crate) fn is_reliable(&self, operation: &Invocation) -> bool {
-        let results = self.of(&Signal::Operation(operation.f.clone()));
-        has_worked(results) && results.share() <= RELIABLE_SHARE
+    /// Whether operations of this name have nearly always been answered.
+    pub fn is_reliable(&self, operation: &str) -> bool {
+        let results = self.of(&Signal::Operation(operation.to_owned().into()));
+        has_worked(results) && results.share() <= MAX_UNRELIABLE_SHARE
     }
 
-    pub(crate) fn of(&self, signal: &Signal) -> Tally {
+    /// The results of this signal.
+    pub fn of(&self, signal: &Signal) -> Tally {
         self.0.get(signal).copied().unwrap_or_default()
     }
 
     /// The signals that have worked, and so must work after a fault.
-    pub(crate) fn required(&self) -> impl Iterator<Item = (&Signal, Tally)> {
+    pub fn required(&self) -> impl Iterator<Item = (&Signal, Tally)> {
         self.0.iter().map(|(signal, results)| (signal, *results)).filter(|(signal, results)| match signal {
             Signal::OperationAt(name, _) => self.is_executed_everywhere(name),
             // Without any error in the baseline, the rule for all requests is as strict.
@@ -68,11 +67,14 @@ impl SignalBaseline {
             .collect();
         let total: u64 = by_node.iter().map(|results| results.total).sum();
         let errors: u64 = by_node.iter().map(|results| results.errors).sum();
-        by_node.len() > 1 && by_node.into_iter().all(has_worked) && errors.max(1) * MAX_PASSED_ON <= total
+        // A few requests without any error show little.
+        let share = Tally { total, errors: errors.max(1) }.share();
+        by_node.len() > 1 && by_node.into_iter().all(has_worked) && share <= MAX_UNRELIABLE_SHARE
     }
 }
 
-pub(crate) fn has_worked(results: Tally) -> bool {
+/// Whether any of these results is a success.
+pub fn has_worked(results: Tally) -> bool {
     results.errors < results.total
 }
 

@@ -1,9 +1,8 @@
 //! The recovery rule that each signal, such as the requests or a health check, must succeed again after the
 //! fault, and then not fail many times in a row.
 
-use super::{
-    CHANCE, Outage, SampleResult, Series, Signal, State, Timeline, allowed_share, is_overdue, new_outage,
-};
+use super::{Outage, SampleResult, Series, Signal, State, Timeline, allowed_share, is_overdue, new_outage};
+use crate::thresholds::CHANCE;
 
 pub(super) fn judge(timeline: &Timeline, series: &Series) -> State {
     let healed = timeline.healed;

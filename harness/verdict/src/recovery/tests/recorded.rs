@@ -1,17 +1,18 @@
 //! Recorded timelines of small programs whose flaws are known.
 //!
-//! `tests/timelines/README.md` explains how to record a timeline.
+//! `timelines/README.md` explains how to record a timeline.
 
 use std::fs::File;
 use std::path::Path;
 
 use flate2::read::GzDecoder;
-use rashomon_checkers::recovery::{Doubt, Judgement, Timeline, judge};
 use serde_json::Value;
+
+use crate::recovery::{Doubt, Judgement, Timeline, judge};
 
 /// The judgement of a recorded timeline, in words.
 fn judged(name: &str) -> String {
-    let file = Path::new(env!("CARGO_MANIFEST_DIR")).join(format!("tests/timelines/{name}.json.gz"));
+    let file = Path::new(env!("CARGO_MANIFEST_DIR")).join(format!("timelines/{name}.json.gz"));
     let text = std::io::read_to_string(GzDecoder::new(File::open(file).unwrap())).unwrap();
     let mut line: Value = serde_json::from_str(&text).unwrap();
     let timeline: Timeline = serde_json::from_value(line["timeline"].take()).unwrap();

@@ -5,9 +5,13 @@ use std::time::Duration;
 use rashomon_core::Time;
 
 use super::{Limits, Outage, Series, Signal, Timeline};
+use crate::thresholds::{MAX_TIMEOUTS, SAMPLING_TIME, TIMEOUT_DIVISOR, WINDOW};
 
-/// A run waits for a decision for this multiple of the sum of the recovery timeout and the settle time.
-const MAX_TIMEOUTS: u32 = 2;
+/// The usual limits for this recovery timeout, and for work that may need `settle` to become visible.
+pub fn limits(timeout: Duration, settle: Duration) -> Limits {
+    let min_failure = timeout / TIMEOUT_DIVISOR;
+    Limits { timeout, settle, min_failure, window: WINDOW, sampling_time: SAMPLING_TIME }
+}
 
 /// Whether an outage that still lasts at this time has lasted too long.
 pub(super) fn is_overdue(timeline: &Timeline, outage: &Outage, at: Time) -> bool {

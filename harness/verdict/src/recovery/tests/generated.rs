@@ -6,7 +6,7 @@ use proptest::prelude::*;
 use rashomon_core::rand::RngExt;
 use rashomon_core::{NodeId, Seed};
 
-use super::*;
+use crate::recovery::*;
 
 /// The timeout in milliseconds. All times count from the end of the fault.
 const TIMEOUT: u64 = 90_000;
@@ -17,7 +17,7 @@ fn time(millis: u64) -> Time {
 }
 
 fn timeline(signal: &Signal, baseline: Tally) -> Timeline {
-    let mut timeline = Timeline::new(Time::ZERO, Limits::new(Duration::from_millis(TIMEOUT)));
+    let mut timeline = Timeline::new(Time::ZERO, limits(Duration::from_millis(TIMEOUT), Duration::ZERO));
     timeline.require(signal.clone(), baseline);
     timeline
 }
