@@ -20,7 +20,7 @@ jobs:
       matrix:
         suite: >-
           ${{ fromJSON((github.event_name == 'pull_request' || github.event_name == 'push') && '[""]' ||
-          '["slow", "nightly tests", "nightly sweeps", "nightly searches", "nightly findings", "nightly release", "advisories"]') }}
+          '["slow", "nightly tests", "nightly mutants", "nightly sweeps", "nightly searches", "nightly findings", "nightly release", "advisories"]') }}
     timeout-minutes: ${{ startsWith(matrix.suite, 'nightly') && 360 || matrix.suite == 'slow' && 300 || 75 }}
     container:
       # The fixture `programs` expects the anomalies of the versions in Debian 12.

@@ -123,7 +123,7 @@ impl Register {
         summary: "read and write registers that may be stale, but never contradict what the same client did before",
         notes: "The writes of each key must have one order that satisfies all four [session \
                 guarantees](checkers.md#session-guarantees). A register that was never written reads as \
-                `null`. Stale reads do not excuse a lost write: the final reads are also checked for \
+                `null`. Stale reads do not hide a lost write: the final reads are also checked for \
                 durability.\n\n\
                 A node may need to know what a client has already seen at other nodes. For that, a reply \
                 can have a field `context` of any type, such as a version. The client sends the same \

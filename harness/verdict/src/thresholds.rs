@@ -52,8 +52,8 @@ pub const ERROR_FACTOR: f64 = 1.5;
 /// A share of errors that is too small to matter. It lets a program without errors in its baseline have one
 /// now and then.
 pub const ERROR_MARGIN: f64 = 0.02;
-/// The number of requests from which a share of errors is computed. If one in eight fails, so many successes
-/// in a row have a probability of 0.5%.
+/// The number of requests from which a share of errors or of stale answers is computed. If one in eight fails,
+/// so many successes in a row have a probability of 0.5%.
 pub const WINDOW: u64 = 40;
 /// The same for the command `verify`, once it has failed. One run may take a minute.
 pub const VERIFY_WINDOW: u64 = 10;

@@ -308,7 +308,7 @@ mod tests {
     use crate::{Ended, Totals};
 
     #[test]
-    fn a_flaw_excuses_only_its_own_anomalies() {
+    fn a_flaw_explains_only_its_own_anomalies() {
         let judged = |rows: &[&[&str]]| {
             let row = |(position, names): (usize, &&[&str])| {
                 let anomalies = names.iter().map(|name| Anomaly::new(*name, "why", Vec::new())).collect();

@@ -192,12 +192,12 @@ impl Watch<'_> {
         &self,
         shard: &mut Shard,
         obstacle: Option<String>,
-        is_excused: bool,
+        is_tolerated: bool,
     ) -> Result<(), CommandError> {
         if let (Some(obstacle), None) = (&obstacle, shard.blocked) {
             self.log(shard, &format!("waiting: {obstacle}"));
         }
-        if is_excused {
+        if is_tolerated {
             (shard.blocked, shard.last_contact) = (None, Instant::now());
         }
         shard.blocked = obstacle.is_some().then(|| shard.blocked.unwrap_or_else(Instant::now));

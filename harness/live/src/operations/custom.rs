@@ -241,7 +241,7 @@ mod tests {
     use crate::testing::{N1, create, program};
 
     #[test]
-    fn another_fault_excuses_a_failed_start_unless_the_command_has_only_failed_alone() {
+    fn another_fault_explains_a_failed_start_unless_the_command_has_only_failed_alone() {
         let (nodes, _, config, _dir) = create(Some(program(&["[faults.flush]\nstart = 'sh'"])));
         let mut faults = CustomFaults::new(&config);
         let counts = |(is_interrupted, succeeds)| {

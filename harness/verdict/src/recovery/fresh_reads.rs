@@ -2,13 +2,7 @@
 //! replica that only lags catches up with them. One that has stopped following never does.
 
 use super::{Series, State, Timeline, new_outage};
-
-/// The number of fresh answers in a row that end the check. Each stale answer requires as many more, so that
-/// a system does not pass by luck.
-const FRESH_ANSWERS: u64 = 20;
-/// The number of fresh answers that is enough once they span the [sampling
-/// time](super::Limits::sampling_time).
-const FEW_ANSWERS: u64 = 10;
+use crate::thresholds::{SLOW_DIVISOR, WINDOW};
 
 pub(super) fn judge(timeline: &Timeline, series: &Series) -> State {
     let Some(first) = series.samples.first() else { return State::Working(timeline.healed) };
@@ -30,7 +24,8 @@ pub(super) fn judge(timeline: &Timeline, series: &Series) -> State {
         }
     }
     let has_lasted = timeline.active(last_stale.unwrap_or(first.start), fresh_until) >= limits.sampling_time;
-    if fresh / FRESH_ANSWERS > outage.results.errors || has_lasted && fresh >= FEW_ANSWERS {
+    // Each stale answer requires another window of fresh ones, so that a system does not pass by luck.
+    if fresh / WINDOW > outage.results.errors || has_lasted && fresh * SLOW_DIVISOR >= WINDOW {
         State::Working(last_stale.unwrap_or(timeline.healed))
     } else {
         State::Open(outage)

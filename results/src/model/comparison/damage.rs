@@ -13,7 +13,7 @@ pub(super) fn note(verdict: &RunVerdict) -> Option<&Note> {
 
 /// Whether the experiment explains all that went wrong. A fault explains nothing that came before it, and a
 /// system that promises no progress must still be safe.
-pub(super) fn is_excused(verdict: &RunVerdict, measurement: &Measurement) -> bool {
+pub(super) fn is_tolerated(verdict: &RunVerdict, measurement: &Measurement) -> bool {
     let Some(note) = note(verdict) else { return false };
     let is_explained = |row: &Verdict| match row.valid {
         Validity::Valid => true,

@@ -128,7 +128,7 @@ pub struct MeasuredRun {
     pub promises: Vec<String>,
     /// Whether all that went wrong is damage beyond the promises of the system.
     #[serde(skip)]
-    is_excused: bool,
+    is_tolerated: bool,
     /// How this run goes beyond the promises of the system, if it does.
     pub(crate) beyond_promises: Option<String>,
     /// Whether clients have seen a violation. That leaves out invariants, which may assume an intact disk.
@@ -164,13 +164,13 @@ impl MeasuredRun {
         let beyond_promises = damage::note(&verdict);
         let deviations = verdict.notes.iter().filter(|note| note.kind == crate::NoteKind::Deviation);
         let complete = had_fault && !verdict.ended.is_aborted();
-        let is_excused =
-            (complete || verdict.valid == Validity::Invalid) && damage::is_excused(&verdict, &measurement);
+        let is_tolerated =
+            (complete || verdict.valid == Validity::Invalid) && damage::is_tolerated(&verdict, &measurement);
         MeasuredRun {
-            findings: if is_excused { BTreeSet::new() } else { findings(&verdict) },
+            findings: if is_tolerated { BTreeSet::new() } else { findings(&verdict) },
             command: String::new(),
             promises: Vec::new(),
-            is_excused,
+            is_tolerated,
             beyond_promises: beyond_promises.map(|note| note.text.clone()),
             is_damaged: verdict
                 .checkers
@@ -195,7 +195,7 @@ impl MeasuredRun {
     /// The verdict that counts for the comparison. Damage beyond the promises of a system is a result of the
     /// experiment, and no failure.
     pub(crate) fn validity(&self) -> Validity {
-        if self.is_excused { Validity::Valid } else { self.valid }
+        if self.is_tolerated { Validity::Valid } else { self.valid }
     }
 }
 

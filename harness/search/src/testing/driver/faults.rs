@@ -46,7 +46,7 @@ pub struct ActiveFault {
 impl FaultLog {
     /// Records that a fault begins now. `nodes` is empty if the fault targets none of the test's nodes.
     ///
-    /// The name is yours to choose, with 1 to 40 bytes. It excuses no failure of the system.
+    /// The name is yours to choose, with 1 to 40 bytes. No failure is tolerated because of it.
     pub fn start(&self, name: &str, nodes: &[NodeId]) -> ActiveFault {
         let mut entries = self.entries();
         let id = FaultId(entries.started);

@@ -283,7 +283,7 @@ fn the_verdict_shows_the_errors_of_the_baseline_and_is_unknown_if_they_are_many(
 }
 
 #[test]
-fn errors_of_the_start_neither_count_nor_excuse_later_errors() {
+fn errors_of_the_start_neither_count_nor_hide_later_errors() {
     for length in [40, 80, 250] {
         let is_cold = move |count: u32| count < length && count.is_multiple_of(2);
         for plan in [NO_FAULTS, ONE_KILL] {
