@@ -1,5 +1,7 @@
-//! Tests of the rules on generated and recorded timelines, and of the outcomes of failed recoveries.
+//! Tests of the rules on hand-written, generated and recorded timelines, and of the outcomes of failed recoveries.
 
+mod baseline;
+mod limits;
 mod generated;
 mod recorded;
 mod outcomes;

@@ -2,8 +2,10 @@
 
 use std::time::Duration;
 
+use rashomon_core::Stall;
+
 use crate::recovery::*;
-use crate::{DeadlineKind, Guarantees, Incident, Late, OtherCause, Record};
+use crate::{DeadlineKind, Guarantees, Incident, Late, OtherCause, Record, Symptom};
 
 const TIMEOUT: Duration = Duration::from_secs(10);
 
@@ -109,4 +111,85 @@ fn the_samples_count_and_not_the_stored_judgement() {
     std::mem::swap(&mut passed.judgement, &mut missed.judgement);
     assert!(matches!(passed.outcome(false), Outcome::Inconclusive(Incident::UnconfirmedOutage)));
     assert!(matches!(missed.outcome(false), Outcome::Missed(_)));
+}
+
+#[test]
+fn a_standstill_during_a_recovery_starves_it() {
+    let facts = recovery(&Signal::Backlog, SampleResult::Error, |_| {});
+    let stalls = [Stall::total(Time::ZERO..Time::ZERO + TIMEOUT)].into_iter().collect();
+    assert!(facts.is_starved(Guarantees::default(), &Record { stalls, ..Record::default() }));
+    assert!(!facts.is_starved(Guarantees::default(), &Record::default()));
+}
+
+#[test]
+fn outcomes_are_placed_before_what_happened_at_the_same_time_or_later() {
+    let missed = |signal, second| {
+        let Outcome::Missed(mut observation) = failing(signal, |_| {}) else { panic!("{signal} was missed") };
+        let Symptom::Late(late) = &mut observation.symptom else { panic!("a deadline was missed") };
+        late.until = Duration::from_secs(second).into();
+        *observation
+    };
+    // Both recoveries end at 20 s.
+    let failed = [SampleResult::Error, SampleResult::Throttled];
+    let mut record = Record {
+        failed_recoveries: failed.map(|result| recovery(&Signal::Writes, result, |_| {})).into(),
+        observations: [19, 20, 21].map(|second| missed(&Signal::Verify, second)).into(),
+        incidents: [19, 20, 21]
+            .map(|second| (Duration::from_secs(second).into(), Incident::LoadStopped))
+            .into(),
+        ..Record::default()
+    };
+    apply(&mut record, Guarantees::default());
+    assert_eq!(record.observations.iter().position(|one| one.check != TESTS_CHECK), Some(1));
+    assert_eq!(record.incidents.iter().position(|(_, incident)| *incident != Incident::LoadStopped), Some(1));
+}
+
+#[test]
+fn a_missed_recovery_is_intermittent_if_the_signal_has_worked_since_the_fault() {
+    let is_intermittent = |first| {
+        let mut facts = recovery(&Signal::Writes, SampleResult::Error, |_| {});
+        facts.timeline.series[0].samples[0].result = first;
+        let Outcome::Missed(observation) = facts.outcome(false) else { panic!("the writes have failed") };
+        matches!(observation.symptom, Symptom::Late(Late { is_intermittent: true, .. }))
+    };
+    assert_eq!([SampleResult::Error, SampleResult::Ok].map(is_intermittent), [false, true]);
+}
+
+#[test]
+fn each_signal_has_its_anomaly_and_its_sentence() {
+    let node = rashomon_core::NodeId(2);
+    let circumstances = recovery(&Signal::Writes, SampleResult::Error, |_| {}).circumstances.unwrap();
+    let backlog = BacklogFacts { waiting: 3, ..BacklogFacts::default() };
+    let describe = |(signal, errors): (Signal, u64)| {
+        let timeline = recovery(&signal, SampleResult::Error, |_| {}).timeline;
+        let outage = Outage { signal, since: Time::ZERO, results: Tally { total: 9, errors } };
+        let symptom = description::symptom(&timeline, &outage, backlog);
+        let name = description::missed(&timeline, &outage.signal, String::new(), &circumstances).anomaly.name;
+        format!("{name}: {symptom}")
+    };
+    let outages = [
+        (Signal::Ready(node), 9),
+        (Signal::Health(node), 9),
+        (Signal::Health(node), 5),
+        (Signal::Requests, 9),
+        (Signal::Requests, 5),
+        (Signal::Verify, 9),
+        (Signal::Verify, 5),
+        (Signal::Backlog, 9),
+        (Signal::FreshReads, 5),
+    ];
+    let expected = [
+        "not-ready: n2 was not ready for 20 s",
+        "slow-recovery: n2 failed its own health check for 20 s",
+        "slow-recovery: 5 of 9 health checks of n2 failed in 20 s, and 0 of 0 in the baseline",
+        "slow-recovery: no request succeeded for 20 s",
+        "slow-recovery: 5 of 9 requests failed in 20 s, and 0 of 0 in the baseline",
+        "verify-failed: `verify` kept failing for 20 s (`recovery-timeout`)",
+        "verify-failed: 5 of 9 runs of `verify` failed in 20 s, and 0 of 0 in the baseline",
+        "no-progress: no work was done for 20 s (`settle` plus `recovery-timeout`), and 3 acknowledged writes \
+         stayed invisible",
+        "stale-answers: for 20 s (`settle` plus `recovery-timeout`), 5 of 9 reads lacked a write that the same \
+         node had shown before",
+    ];
+    assert_eq!(outages.map(describe), expected);
 }
