@@ -194,7 +194,7 @@ fn observe_stuck_work(checkers: &mut Vec<Verdict>, record: &mut Record, guarante
         let timeouts = find(&verdict.checker).map(|entry| entry.timeout_anomalies).unwrap_or_default();
         let has_waited = verdict.anomalies.iter().any(|anomaly| timeouts.contains(&anomaly.name.as_str()));
         let symptom = Symptom::Late(if has_waited { &timeout } else { &operation }.clone());
-        let is_tolerated = check::is_stuck(verdict) && tolerate(&symptom, guarantees, record).is_some();
+        let is_tolerated = check::is_stuck(verdict) && tolerate(&symptom, guarantees, &*record).is_some();
         if is_tolerated {
             let check = verdict.checker.clone();
             let anomaly = verdict.anomalies[0].clone();

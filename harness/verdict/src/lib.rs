@@ -21,6 +21,7 @@ pub mod thresholds;
 mod judge;
 pub mod recovery;
 mod rows;
+mod conditions;
 mod tolerance;
 pub mod starvation;
 mod timing;
@@ -38,6 +39,7 @@ pub mod stored;
 mod tests;
 
 pub use check::{CheckedRun, Commands};
+pub use conditions::Conditions;
 pub use failure::{Failure, RECOVERY_CHECK};
 pub use incident::Incident;
 pub use judge::{judge, judge_history, without_facts};

@@ -3,9 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use rashomon_core::recovery::Tally;
-use rashomon_core::{
-    Anomaly, Assertion, Class, FaultId, FaultKind, Kind, Link, NodeId, Op, Process, Stalls, Time, Verdict,
-};
+use rashomon_core::{Anomaly, Assertion, Class, FaultId, FaultKind, Link, NodeId, Stalls, Time, Verdict};
 use rashomon_plan::{Learned, PlannedTime};
 use rashomon_results::measurement::{Measurement, Recovery};
 use rashomon_results::services::Observed;
@@ -132,6 +130,21 @@ impl Check {
     pub fn anomaly(&self) -> Option<&Anomaly> {
         if let CheckResult::Anomaly(anomaly, _) = &self.result { Some(anomaly) } else { None }
     }
+
+    /// Adds an anomaly, or only counts it if there are very many. Returns whether it is the check's first.
+    pub fn add_anomaly(checks: &mut Vec<Check>, check: &str, class: Class, anomaly: Anomaly) -> bool {
+        let is_first = !checks.iter().any(|other| other.name == check && other.anomaly().is_some());
+        for other in checks.iter_mut().skip(MAX_MATCHED).filter(|other| other.name == check) {
+            if let CheckResult::Anomaly(similar, count) = &mut other.result
+                && similar.name == anomaly.name
+            {
+                *count += 1;
+                return false;
+            }
+        }
+        checks.push(Check { name: check.to_owned(), class, result: CheckResult::Anomaly(anomaly, 1) });
+        is_first
+    }
 }
 
 /// An invariant that did not hold.
@@ -143,7 +156,8 @@ pub struct BrokenInvariant {
     pub because: String,
 }
 
-/// What a run has observed, apart from its history and its schedule.
+/// What a run has observed, apart from its history and its schedule. It is an output: the interpreter makes
+/// it only when the run has ended.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 #[serde(default)]
 #[expect(clippy::struct_excessive_bools, reason = "each is a fact of its own")]
@@ -222,9 +236,6 @@ pub struct Record {
     pub trials: Vec<TrialSpan>,
     /// The names of the trials that were still planned at the end.
     pub remaining_trials: Vec<String>,
-    /// Whether the budget has ended the faults.
-    #[serde(skip)]
-    pub is_out_of_time: bool,
     /// For each service, what would show that it is down. Empty unless a program has several services.
     pub observed: BTreeMap<String, Observed>,
     /// The names of the operations that were writes.
@@ -261,9 +272,6 @@ pub struct Record {
     pub errors: ErrorTally,
     /// Why the run ended.
     pub ended: Ended,
-    /// The kind of fault of each [`NoteKind::FaultDetail`] note, to limit the number of such notes per kind.
-    #[serde(skip)]
-    pub(crate) detailed: Vec<FaultKind>,
 }
 
 impl Record {
@@ -293,77 +301,13 @@ impl Record {
         Record { coverage, ..Record::default() }
     }
 
-    /// Counts an event of the history.
-    pub fn count(&mut self, op: &Op) {
-        if op.process == Process::Nemesis {
-            return;
-        }
-        let totals = &mut self.totals;
-        totals.duration = op.time;
-        match op.kind {
-            Kind::Invoke => totals.ops += 1,
-            Kind::Ok => {
-                totals.ok += 1;
-                totals.first_ok.get_or_insert(op.time);
-            }
-            Kind::Fail => totals.fail += 1,
-            Kind::Info => totals.info += 1,
-        }
-        self.errors.add(op);
-    }
-
-    /// Counts an operation that has ended between the warm-up and the time limit.
-    pub fn count_work(&mut self, is_write: bool, is_answered: bool) {
-        self.operations.count(is_answered);
-        if is_write {
-            self.writes.count(is_answered);
-        }
-    }
-
     /// Records what a check has seen.
     pub fn add_check(&mut self, name: &str, class: Class, result: CheckResult) {
         self.checks.push(Check { name: name.to_owned(), class, result });
     }
 
-    /// Records an anomaly, or only counts it if there are very many. Returns whether it is the check's first.
+    /// See [`Check::add_anomaly`].
     pub fn add_anomaly(&mut self, check: &str, class: Class, anomaly: Anomaly) -> bool {
-        let is_first = !self.checks.iter().any(|other| other.name == check && other.anomaly().is_some());
-        for other in self.checks.iter_mut().skip(MAX_MATCHED).filter(|other| other.name == check) {
-            if let CheckResult::Anomaly(similar, count) = &mut other.result
-                && similar.name == anomaly.name
-            {
-                *count += 1;
-                return false;
-            }
-        }
-        self.add_check(check, class, CheckResult::Anomaly(anomaly, 1));
-        is_first
-    }
-
-    /// Adds notes for the first few details of a kind of operational fault. The schedule has all details.
-    pub fn add_details(&mut self, kind: FaultKind, details: &[String]) {
-        const MAX_DETAILS: usize = 3;
-        for detail in details {
-            let mut lines = detail.lines().map(str::to_owned);
-            let text = format!("{kind}: {}", lines.next().unwrap_or_default());
-            if self.detailed.iter().filter(|other| **other == kind).count() < MAX_DETAILS
-                && self.notes.iter().all(|note| note.text != text)
-            {
-                self.detailed.push(kind);
-                self.notes.push(Note { kind: NoteKind::FaultDetail, text, excerpt: lines.collect() });
-            }
-        }
-    }
-
-    /// Counts an observation of allowed behaviour, and keeps the reason of the first one.
-    pub fn add_behaviour(&mut self, behaviour: &str, because: String) {
-        match self.allowed_behaviours.iter_mut().find(|seen| seen.behaviour == behaviour) {
-            Some(seen) => seen.times += 1,
-            None => self.allowed_behaviours.push(SeenBehaviour {
-                behaviour: behaviour.to_owned(),
-                because,
-                times: 1,
-            }),
-        }
+        Check::add_anomaly(&mut self.checks, check, class, anomaly)
     }
 }

@@ -8,7 +8,7 @@ use std::ops::Range;
 use rashomon_core::{ProcessExit, Stall, Stalls, Time};
 
 use crate::thresholds::{REACTION_TIME, STARVED_SHARE, STARVED_SPAN};
-use crate::{DeadlineKind, Guarantees, Incident, Late, Record, Symptom};
+use crate::{Conditions, DeadlineKind, Guarantees, Incident, Late, Symptom};
 
 /// Most runs lose a smaller share of their time.
 const NOTABLE_SHARE: f64 = 0.1;
@@ -32,28 +32,32 @@ pub fn is_starved(stalls: &Stalls, span: Range<Time>) -> bool {
 }
 
 /// Says how the machine may have caused this failure, if it may have.
-pub(crate) fn explanation(symptom: &Symptom, guarantees: Guarantees, record: &Record) -> Option<String> {
+pub(crate) fn explanation<'a>(
+    symptom: &Symptom,
+    guarantees: Guarantees,
+    run: impl Into<Conditions<'a>>,
+) -> Option<String> {
+    let run = run.into();
     match symptom {
-        Symptom::Exit(exit) => of_exit(exit, guarantees, record),
-        Symptom::Late(late) => of_deadline(late, guarantees, record),
+        Symptom::Exit(exit) => of_exit(exit, guarantees, run),
+        Symptom::Late(late) => of_deadline(late, guarantees, run),
     }
 }
 
-fn of_exit(exit: &ProcessExit, guarantees: Guarantees, record: &Record) -> Option<String> {
-    let stalls = &record.stalls;
+fn of_exit(exit: &ProcessExit, guarantees: Guarantees, run: Conditions<'_>) -> Option<String> {
+    let stalls = run.stalls;
     let end = exit.at - REACTION_TIME..exit.at;
     let has_starved = has_starved_second(stalls, end.clone());
     // A baseline is complete only at the first fault.
-    let is_after_baseline =
-        record.faults.iter().any(|fault| (record.totals.start..=exit.at).contains(&fault.from));
-    let is_proven = is_after_baseline && works_despite_stalls(end.clone(), guarantees, record);
+    let is_after_baseline = run.faults.iter().any(|fault| (run.start..=exit.at).contains(&fault.from));
+    let is_proven = is_after_baseline && works_despite_stalls(end.clone(), guarantees, run);
     // A process may notice only much later that it has lost a connection.
     standstill(stalls, exit.started..exit.at)
         .or_else(|| (has_starved && !is_proven).then(|| describe(stalls, end)))
 }
 
-fn of_deadline(late: &Late, guarantees: Guarantees, record: &Record) -> Option<String> {
-    let stalls = &record.stalls;
+fn of_deadline(late: &Late, guarantees: Guarantees, run: Conditions<'_>) -> Option<String> {
+    let stalls = run.stalls;
     let span = late.from..late.until;
     let has_starved = match late.deadline {
         DeadlineKind::Limit { measured, .. } => {
@@ -66,40 +70,45 @@ fn of_deadline(late: &Late, guarantees: Guarantees, record: &Record) -> Option<S
             let began_starved = guarantees.is_black_box
                 && has_starved_second(stalls, late.from - STARVED_SPAN..late.from + STARVED_SPAN);
             // Errors that come and go may have spared the baseline by luck.
-            let is_proven = !late.is_intermittent && works_despite_stalls(span.clone(), guarantees, record);
+            let is_proven = !late.is_intermittent && works_despite_stalls(span.clone(), guarantees, run);
             (began_starved || is_starved(stalls, span.clone())) && !is_proven
         }
     };
     standstill(stalls, span.clone())
         .or_else(|| has_starved.then(|| describe(stalls, span.start - STARVED_SPAN..span.end)))
-        .or_else(|| weak_start(guarantees, record).map(str::to_owned))
+        .or_else(|| weak_start(guarantees, run).map(str::to_owned))
 }
 
 /// Whether stalls may be the reason why the system had not finished its work by the end of this span.
-pub(crate) fn may_delay(span: Range<Time>, guarantees: Guarantees, record: &Record) -> bool {
-    has_long_stall(&record.stalls, span.clone())
-        || is_starved(&record.stalls, span.clone()) && !works_despite_stalls(span, guarantees, record)
+pub(crate) fn may_delay<'a>(
+    span: Range<Time>,
+    guarantees: Guarantees,
+    run: impl Into<Conditions<'a>>,
+) -> bool {
+    let run = run.into();
+    has_long_stall(run.stalls, span.clone())
+        || is_starved(run.stalls, span.clone()) && !works_despite_stalls(span, guarantees, run)
 }
 
 /// Whether this run repeats a failure of a program, whose baseline has passed while it lost at least half as
 /// much of its time as in this span. Without this rule, a program that spins could never be invalid on a busy
 /// machine, since it always waits for a CPU.
-fn works_despite_stalls(span: Range<Time>, guarantees: Guarantees, record: &Record) -> bool {
+fn works_despite_stalls(span: Range<Time>, guarantees: Guarantees, run: Conditions<'_>) -> bool {
     guarantees.is_control_run
-        && record.baseline.total > 0
-        && share(&record.stalls, Time::ZERO..record.totals.start) * 2.0 >= share(&record.stalls, span)
-        && weak_start(guarantees, record).is_none()
+        && run.has_baseline
+        && share(run.stalls, Time::ZERO..run.start) * 2.0 >= share(run.stalls, span)
+        && weak_start(guarantees, run).is_none()
 }
 
 /// Why the run has not shown that the system works on this machine without a fault.
-fn weak_start(guarantees: Guarantees, record: &Record) -> Option<&'static str> {
+fn weak_start(guarantees: Guarantees, run: Conditions<'_>) -> Option<&'static str> {
     // A CPU can be slow without any stall. A black box needs no such rule, since its warm-up must succeed.
-    let first_fault = record.faults.first().map_or(Time::MAX, |fault| fault.from);
-    let has_served = record.totals.ops == 0 || record.totals.first_ok.is_some_and(|time| time < first_fault);
-    if record.is_in_real_time && !guarantees.is_black_box && !has_served {
+    let first_fault = run.faults.first().map_or(Time::MAX, |fault| fault.from);
+    let has_served = !run.has_operations || run.first_ok.is_some_and(|time| time < first_fault);
+    if run.is_in_real_time && !guarantees.is_black_box && !has_served {
         return Some("no request had succeeded before the first fault");
     }
-    record.incidents.iter().find_map(|(_, incident)| match incident {
+    run.incidents.iter().find_map(|(_, incident)| match incident {
         Incident::StalledBaseline => Some("the system had errors before any fault"),
         Incident::Unsent { .. } => Some("the harness could not send all requests"),
         _ => None,

@@ -4,7 +4,7 @@ use libc::{SIGFPE, SIGILL, SIGSEGV, SIGTERM};
 use rashomon_core::{JobsDone, ProcessExit, Time, ToleranceRule};
 use rashomon_results::ToleratedFailure;
 
-use super::{DeadlineKind, Guarantees, InjectedFault, Late, Record, Symptom, starvation};
+use super::{Conditions, DeadlineKind, Guarantees, InjectedFault, Late, Symptom, starvation};
 use crate::thresholds::{REACTION_TIME, START_TIME, SUPERVISION_TIME};
 
 /// Signals that always show a bug in the program.
@@ -13,7 +13,12 @@ const FATAL_SIGNALS: [i32; 3] = [SIGSEGV, SIGILL, SIGFPE];
 /// Finds the rule that tolerates a failure. If there is none, the failure is a violation.
 ///
 /// The result depends only on what came before the failure, so it can be computed during the run.
-pub fn tolerate(symptom: &Symptom, guarantees: Guarantees, record: &Record) -> Option<ToleratedFailure> {
+pub fn tolerate<'a>(
+    symptom: &Symptom,
+    guarantees: Guarantees,
+    run: impl Into<Conditions<'a>>,
+) -> Option<ToleratedFailure> {
+    let run = run.into();
     let without_fault = |tolerance, nodes, from, until| ToleratedFailure {
         tolerance,
         fault: None,
@@ -28,20 +33,20 @@ pub fn tolerate(symptom: &Symptom, guarantees: Guarantees, record: &Record) -> O
         Symptom::Exit(exit) if is_fatal(exit) => return None,
         Symptom::Exit(exit) => {
             // A restart after a standstill may have repaired the system, and so hidden a failure.
-            let is_after_stall = starvation::has_long_stall(&record.stalls, exit.at..exit.at);
+            let is_after_stall = starvation::has_long_stall(run.stalls, exit.at..exit.at);
             let is_covered = exit.is_planned()
-                || exit.restarts && !is_after_stall && has_outside_cause(exit, guarantees, record);
+                || exit.restarts && !is_after_stall && has_outside_cause(exit, guarantees, run);
             let restart = is_covered
                 .then(|| without_fault(ToleranceRule::RestartPolicy, vec![exit.node], Time::ZERO, exit.at));
             (restart, exit.at)
         }
         Symptom::Late(late) => (None, late.from),
     };
-    let starvation = starvation::explanation(symptom, guarantees, record)
+    let starvation = starvation::explanation(symptom, guarantees, run)
         .map(|_| without_fault(ToleranceRule::Starvation, Vec::new(), from, symptom.time()));
-    let of_faults = record.faults.iter().rev().flat_map(|fault| {
+    let of_faults = run.faults.iter().rev().flat_map(|fault| {
         fault.kind.spec().tolerances.iter().filter_map(move |tolerance| {
-            let until = covered_until(*tolerance, fault, record, symptom, guarantees)?;
+            let until = covered_until(*tolerance, fault, run, symptom, guarantees)?;
             Some(ToleratedFailure {
                 fault: Some(fault.kind),
                 id: Some(fault.id),
@@ -61,10 +66,8 @@ pub(super) fn is_fatal(exit: &ProcessExit) -> bool {
 ///
 /// A fault at any node can break a connection that the process uses only much later. So what matters is
 /// whether the process started before the fault's effects were over, and not when it exited.
-fn has_outside_cause(exit: &ProcessExit, guarantees: Guarantees, record: &Record) -> bool {
-    let Record { faults, stalls, .. } = record;
-    // This is zero until the workload begins.
-    let start = record.totals.start;
+fn has_outside_cause(exit: &ProcessExit, guarantees: Guarantees, run: Conditions<'_>) -> bool {
+    let Conditions { faults, stalls, start, .. } = run;
     let is_first_start = start == Time::ZERO || stalls.active(start..exit.at) <= START_TIME;
     let may_have_reached = |fault: &InjectedFault| {
         // Crashes of the first start explain nothing once the system serves.
@@ -79,7 +82,7 @@ fn has_outside_cause(exit: &ProcessExit, guarantees: Guarantees, record: &Record
 fn covered_until(
     tolerance: ToleranceRule,
     fault: &InjectedFault,
-    Record { faults, stalls, .. }: &Record,
+    Conditions { faults, stalls, .. }: Conditions<'_>,
     symptom: &Symptom,
     guarantees: Guarantees,
 ) -> Option<Time> {

@@ -20,6 +20,7 @@ mod policy;
 mod capabilities;
 
 mod clients;
+mod main_phase;
 mod faults;
 mod baseline;
 mod recovery;

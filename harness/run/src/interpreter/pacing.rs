@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use rashomon_core::{FaultKind, Time};
 use rashomon_plan::Learned;
-use rashomon_verdict::Record;
+use rashomon_verdict::InjectedFault;
 
 use super::Completed;
 use crate::SearchRun;
@@ -41,6 +41,8 @@ pub(super) struct Pacing {
     requests: BusyTime,
     /// The reads among those requests.
     reads: BusyTime,
+    /// Whether the budget has ended the faults.
+    pub(super) is_out_of_time: bool,
 }
 
 /// The total time in which at least one request was open. It is an upper bound of the time that the system
@@ -95,8 +97,8 @@ impl Pacing {
     }
 
     /// Passes the kinds of fault that this run has injected to the search. Returns those of all its runs.
-    pub(super) fn share_injections(&self, record: &Record) -> BTreeSet<FaultKind> {
-        let own = record.faults.iter().map(|fault| fault.kind).collect();
+    pub(super) fn share_injections(&self, faults: &[InjectedFault]) -> BTreeSet<FaultKind> {
+        let own = faults.iter().map(|fault| fault.kind).collect();
         match &self.search {
             Some(search) => search.share_injections(own),
             None => own,
@@ -154,6 +156,8 @@ pub(super) struct FinalWork {
     pub(super) has_restarted: bool,
     /// The number of final reads if the run ended now.
     pub(super) reads: usize,
+    /// Since when the requests have added to those reads.
+    pub(super) first_success: Time,
     /// The time for the last requests, `settle`, `verify` and the scenarios.
     pub(super) waits: Duration,
 }
@@ -181,8 +185,8 @@ impl Pacing {
     }
 
     /// Whether a run without trials may go on with its faults.
-    pub(super) fn has_time_for_faults(&mut self, now: Time, record: &Record, work: &FinalWork) -> bool {
-        let elapsed = now.since(record.totals.first_ok.unwrap_or_default());
+    pub(super) fn has_time_for_faults(&mut self, now: Time, work: &FinalWork) -> bool {
+        let elapsed = now.since(work.first_success);
         let reserve = self.reserve(elapsed, work);
         self.reserved = reserve.after(elapsed);
         let time = reserve.time_for_trials(elapsed, self.budget.left().unwrap_or(Duration::MAX));
@@ -190,15 +194,14 @@ impl Pacing {
         !time.is_zero()
     }
 
-    /// Decides whether another trial fits into the budget. `None` without a deadline.
-    pub(super) fn pace(&mut self, now: Time, record: &Record, work: &FinalWork) -> Option<Pace> {
+    /// Decides whether another trial fits into the budget. The main phase began at `start`. `None` without a
+    /// deadline.
+    pub(super) fn pace(&mut self, now: Time, start: Time, work: &FinalWork) -> Option<Pace> {
         let left = self.budget.left()?;
-        self.share_injections(record);
-        let elapsed = now.since(record.totals.first_ok.unwrap_or_default());
+        let elapsed = now.since(work.first_success);
         let reserve = self.reserve(elapsed, work);
         self.reserved = reserve.after(elapsed);
         let time = reserve.time_for_trials(elapsed, left);
-        let start = record.totals.start;
         let baseline = *self.baseline.get_or_insert(now.since(start));
         let trials = self.checks.len();
         // Until a recovery check has been measured, assume that it takes as long as the baseline.

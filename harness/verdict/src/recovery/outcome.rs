@@ -12,7 +12,7 @@ use rashomon_core::{Map, Time, Value};
 use serde::{Deserialize, Serialize};
 
 use super::{Doubt, Judgement, Outage, Progress, Signal, Timeline, backlog_progress, description, judge};
-use crate::{Guarantees, Incident, Late, Observation, OtherCause, Record, Symptom, starvation};
+use crate::{Conditions, Guarantees, Incident, Late, Observation, OtherCause, Record, Symptom, starvation};
 
 /// The name of the check in the verdict that says whether the user's own tests have passed.
 pub const TESTS_CHECK: &str = "tests";
@@ -86,9 +86,9 @@ pub enum Outcome {
 
 impl RecoveryFacts {
     /// Whether stalls may have delayed this recovery.
-    pub fn is_starved(&self, guarantees: Guarantees, record: &Record) -> bool {
+    pub fn is_starved<'a>(&self, guarantees: Guarantees, run: impl Into<Conditions<'a>>) -> bool {
         let late = self.circumstances.as_ref().map(|circumstances| &circumstances.late);
-        late.is_some_and(|late| starvation::may_delay(late.from..late.until, guarantees, record))
+        late.is_some_and(|late| starvation::may_delay(late.from..late.until, guarantees, run))
     }
 
     /// Judges the samples, and applies the exemptions in their order. If the recovery
@@ -177,7 +177,7 @@ impl Observation {
 pub(crate) fn apply(record: &mut Record, guarantees: Guarantees) {
     let mut outcomes: Vec<(Time, Outcome)> = std::mem::take(&mut record.failed_recoveries)
         .iter()
-        .map(|facts| (facts.timeline.until, facts.outcome(facts.is_starved(guarantees, record))))
+        .map(|facts| (facts.timeline.until, facts.outcome(facts.is_starved(guarantees, &*record))))
         .collect();
     for observation in std::mem::take(&mut record.observations) {
         match observation.exemption() {

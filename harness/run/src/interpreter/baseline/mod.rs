@@ -164,6 +164,11 @@ impl Baseline {
         record.baseline_timeouts = self.signals.of(&Signal::Errors(ReasonKind::TimedOut)).errors;
     }
 
+    /// Whether the baseline of a program has ended, and has any request.
+    pub(super) fn has_ended_with_requests(&self) -> bool {
+        matches!(self.sampling, Sampling::Closed) && self.errors().total > 0
+    }
+
     /// The first attempts of requests, and their errors.
     pub(super) fn errors(&self) -> Tally {
         self.attempts.as_ref().map(Attempts::tally).unwrap_or_default()

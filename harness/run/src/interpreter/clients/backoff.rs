@@ -8,7 +8,9 @@
 use std::time::Duration;
 
 use rashomon_core::Time;
-use rashomon_verdict::{Record, Work};
+use rashomon_verdict::Work;
+
+use crate::interpreter::main_phase::MainPhase;
 
 /// A run backs off if nodes executed fewer than one in this many of its operations, or of its writes.
 const MIN_EXECUTED: u64 = 5;
@@ -30,12 +32,12 @@ pub(crate) enum Backoff {
 impl Backoff {
     /// Decides once whether the run backs off, and then returns for how long its faults are suspended. The
     /// decision depends only on the completed operations, so a schedule repeats it.
-    pub(crate) fn consider(&mut self, now: Time, record: &Record) -> Option<Duration> {
+    pub(crate) fn consider(&mut self, now: Time, phase: &MainPhase) -> Option<Duration> {
         let Backoff::DueAfter(due) = *self else { return None };
-        if now.since(record.totals.start) < due {
+        if now.since(phase.start()) < due {
             return None;
         }
-        let is_needed = is_mostly_failing(record.operations) || is_mostly_failing(record.writes);
+        let is_needed = is_mostly_failing(phase.operations()) || is_mostly_failing(phase.writes());
         *self = if is_needed { Backoff::Applied } else { Backoff::Unneeded };
         is_needed.then_some(due / 2)
     }

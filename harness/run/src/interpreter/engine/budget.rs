@@ -26,7 +26,7 @@ impl Interpreter<'_> {
     pub(super) fn check_budget(&self) -> Step {
         if self.has_stalled_too_long() {
             Err(Halt::Ended(Ended::Stalled))
-        } else if self.record().ended == Ended::Budget
+        } else if self.reporter.ended() == Ended::Budget
             || self.reporter.phase() == Phase::WarmingUp && self.is_over_budget()
         {
             Err(Halt::Ended(Ended::Budget))
@@ -38,7 +38,7 @@ impl Interpreter<'_> {
     /// The checks of a starved run get no time beyond the budget. Their failure would be no evidence.
     pub(super) fn has_stalled_too_long(&self) -> bool {
         let stalls = self.stalls();
-        self.record().ended == Ended::Stalled
+        self.reporter.ended() == Ended::Stalled
             || stalls.total() > MAX_STALLS.max(self.plan.time_limit) && !self.policy.is_by_hand
             || self.is_over_budget() && starvation::is_starved(&stalls, Time::ZERO..self.now())
     }
@@ -47,11 +47,12 @@ impl Interpreter<'_> {
     pub(super) fn pace_trials(&mut self) {
         let work = self.final_work();
         let now = self.now();
-        match self.pacing.pace(now, &self.reporter.record, &work) {
+        self.pacing.share_injections(self.faults.injected());
+        match self.pacing.pace(now, self.main_phase.start(), &work) {
             Some(Pace::Continue { time, is_last_run }) => {
                 self.faults.scheduler.observe(now, Observation::TimeLeft(time, is_last_run));
             }
-            Some(Pace::EndTrials) => self.reporter.record.is_out_of_time = self.faults.scheduler.end_trials(),
+            Some(Pace::EndTrials) => self.pacing.is_out_of_time = self.faults.scheduler.end_trials(),
             None => {}
         }
     }
@@ -71,46 +72,47 @@ impl Interpreter<'_> {
                 // The recovery check after the last fault.
                 work.waits += SHORTEST_TRIAL;
             }
-            self.reporter.record.is_out_of_time |=
-                !self.pacing.has_time_for_faults(now, &self.reporter.record, &work);
+            self.pacing.is_out_of_time |= !self.pacing.has_time_for_faults(now, &work);
         }
     }
 
     fn final_work(&self) -> FinalWork {
         let latest = self.recovery.current();
-        let recoveries = self.record().recoveries.iter().chain(&latest);
+        let recoveries = self.recovery.log.ended.iter().chain(&latest);
         let verify = self.tests.as_ref().map(|tests| tests.verify_results().time);
         let slowdown = self.now().as_secs_f64() / self.elapsed(Time::ZERO).as_secs_f64();
         FinalWork {
             recovery: recoveries.filter_map(Recovery::length).max().unwrap_or_default(),
             has_restarted: self.faults.restarts > 0,
             reads: health::count_final_reads(self),
+            first_success: self.history.first_success().unwrap_or_default(),
             waits: final_waits(self.plan).mul_f64(slowdown.min(MAX_SLOWDOWN)) + verify.unwrap_or_default(),
         }
     }
 
-    /// Records what the budget has left out of a run that has ended, and by how much its checks were late.
-    pub(super) fn report_budget(&mut self) {
+    /// Reports if the budget has left a run that has ended no time for faults. Returns notes on what else it
+    /// has left out, and on how much the checks were late.
+    pub(super) fn report_budget(&mut self) -> Vec<Note> {
         let now = self.now();
-        let record = &mut self.reporter.record;
-        if record.ended == Ended::Budget {
-            let totals = &record.totals;
-            let has_fault = record.faults.iter().any(|fault| fault.from >= totals.start);
-            if totals.tested == Time::ZERO || !has_fault && !self.plan.kinds().is_empty() {
+        let ended = self.reporter.ended();
+        let mut notes = Vec::new();
+        if ended == Ended::Budget {
+            let tested = self.main_phase.length();
+            let has_fault = self.faults.injected().iter().any(|fault| fault.from >= self.main_phase.start());
+            if tested.is_zero() || !has_fault && !self.plan.kinds().is_empty() {
                 let seconds = now.as_secs_f64().ceil() as u64;
-                record.incidents.push((now, Incident::NoTimeForFaults { seconds }));
-            } else if let Some(limit) =
-                fixed_length(self.plan).filter(|limit| totals.tested < (*limit).into())
-            {
-                let tested = totals.tested.as_secs_f64();
+                self.reporter.silent_incident(now, Incident::NoTimeForFaults { seconds });
+            } else if let Some(limit) = fixed_length(self.plan).filter(|limit| tested < *limit) {
+                let tested = tested.as_secs_f64();
                 let text =
                     format!("the --budget ended the run after {tested:.1} s of its time limit of {limit:?}");
-                record.notes.push(Note::new(NoteKind::Scope, text));
+                notes.push(Note::new(NoteKind::Scope, text));
             }
         }
-        if let Some(seconds) = self.pacing.seconds_over().filter(|_| !record.ended.is_aborted()) {
+        if let Some(seconds) = self.pacing.seconds_over().filter(|_| !ended.is_aborted()) {
             let text = format!("{seconds} s over the --budget, since a recovery check is never cut short");
-            record.notes.push(Note::new(NoteKind::Budget, text));
+            notes.push(Note::new(NoteKind::Budget, text));
         }
+        notes
     }
 }

@@ -127,7 +127,6 @@ impl Interpreter<'_> {
     /// Records an event and assigns its index.
     pub(super) fn write(&mut self, mut op: Op) -> Fallible<Op> {
         self.history.append(&mut op)?;
-        self.reporter.record.count(&op);
         self.reporter.observer.event(&Event::Op(&op));
         Ok(op)
     }
@@ -145,8 +144,8 @@ impl Interpreter<'_> {
         }
         self.baseline.writes.observe(completed);
         let wait = self.clients.backlog().and_then(Backlog::take_wait);
-        self.services.observe_completion(completed, wait, &self.reporter.record.faults);
-        self.faults.failed_requests.observe(completed, &self.reporter.record.faults);
+        self.services.observe_completion(completed, wait, self.faults.injected());
+        self.faults.observe_completion(completed);
         if answered.is_some() && self.faults.active.is_empty() && open.invoked >= self.faults.changed {
             self.pacing.observe_answer(completed);
         }
@@ -160,22 +159,22 @@ impl Interpreter<'_> {
         // run. The recovery check deals with requests that still fail after the healing.
         let is_expected = answered.is_none() && self.recovery.is_after_first_fault();
         if !is_expected {
-            self.reporter.record.count_work(open.is_write, answered.is_some());
+            self.main_phase.count_operation(open.is_write, answered.is_some());
         }
-        if open.is_write && !self.reporter.record.write_operations.contains(&op.f) {
-            self.reporter.record.write_operations.push(op.f.clone());
+        if open.is_write {
+            self.main_phase.add_write_operation(&op.f);
         }
         if op.kind == Kind::Ok {
-            self.reporter.count_success(op.time, self.recovery.holds_clients());
+            self.main_phase.count_success(op.time, self.recovery.holds_clients());
         }
-        if let Some(overlap) = &mut self.reporter.record.totals.overlap {
+        if let Some(overlap) = &mut self.main_phase.overlap {
             self.clients.count_overlap(completed, overlap);
         }
         self.clients.mixer.observe(completed);
         if self.policy.is_by_hand {
             self.clients.adopt_key(completed);
         }
-        if let Some(pause) = self.clients.backoff.consider(op.time, &self.reporter.record) {
+        if let Some(pause) = self.clients.backoff.consider(op.time, &self.main_phase) {
             scale_timeouts(self.world, TIMEOUT_FACTOR);
             let active = self.faults.active();
             self.faults.scheduler.observe(op.time, Observation::Backoff(&active, pause));

@@ -1,7 +1,7 @@
 //! All that health checks, scenarios and the shell can do with a run: invoke, inject, heal, wait, report what
 //! they find, and read its state.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use rashomon_core::generator::Invocation;
@@ -15,7 +15,7 @@ use rashomon_nemesis::{Attempt, FaultCommand, FaultScheduler, planned};
 use rashomon_plan::Plan;
 use rashomon_results::Ended;
 use rashomon_verdict::recovery::RecoveryFacts;
-use rashomon_verdict::{Failure, Incident, OtherCause, Record};
+use rashomon_verdict::{Failure, Incident, OtherCause};
 use rashomon_workloads::Workload;
 
 use super::Interpreter;
@@ -212,13 +212,13 @@ impl<'a> Interpreter<'a> {
                 has_exit |= matches!(event, Event::Exit { .. });
                 self.handle_event(event, &mut ())?;
             }
-            if has_exit && self.reporter.record.crashed.is_empty() {
+            if has_exit && self.crashed().is_empty() {
                 continue;
             }
             if let WorldError::Node { .. } = error {
                 return Err(Failure::liveness("not-ready", RECOVERY, &error.to_string()).into());
             }
-            if self.reporter.record.crashed.is_empty() {
+            if self.crashed().is_empty() {
                 self.incident(Incident::NotHealed { error: error.to_string() });
             }
             return Err(Halt::Reported);
@@ -285,7 +285,7 @@ impl<'a> Interpreter<'a> {
                 break;
             }
             if self.has_stalled_too_long() {
-                self.reporter.record.ended = Ended::Stalled;
+                self.reporter.end(Ended::Stalled);
                 break;
             }
             // Membership changes continue as before the time limit, so that the schedule reproduces the run.
@@ -332,13 +332,12 @@ impl<'a> Interpreter<'a> {
     /// Nothing is checked after a crash, since the other nodes may depend on the crashed node.
     pub(crate) fn await_invariants(&mut self, end: &Deadline) -> Step<Vec<Violation>> {
         let mut broken = self.observation.invariants.about_recovery();
-        while self.reporter.record.crashed.is_empty() {
+        while self.crashed().is_empty() {
             self.check_interruption()?;
             if broken.is_empty() {
                 break;
             }
             let status = self.world.inspection()?.status();
-            self.reporter.record.states += status.len() as u64;
             let violations = self.observation.invariants.check_recovery(&mut broken, &status);
             let now = self.world.now();
             if broken.is_empty() || end.has_passed(now) {
@@ -368,13 +367,13 @@ impl<'a> Interpreter<'a> {
 
     /// Fails if a node has crashed, and stays down.
     pub(crate) fn check_nodes(&self) -> Step {
-        if self.reporter.record.crashed.is_empty() { Ok(()) } else { Err(Halt::Ended(Ended::Crashed)) }
+        if self.crashed().is_empty() { Ok(()) } else { Err(Halt::Ended(Ended::Crashed)) }
     }
 
     /// Whether the last recovery has failed, and more waiting would not change the verdict. After a failure
     /// that may be known, the system gets more time, so that the remaining checks take place.
     pub(crate) fn has_given_up(&self) -> bool {
-        let may_be_known = self.reporter.may_be_known(None) && !self.reporter.observer.has_violation();
+        let may_be_known = self.may_be_known(None) && !self.reporter.observer.has_violation();
         matches!(self.recovery.status(), Status::Failed { .. })
             && (!may_be_known || self.faults.has_dropped_trials)
     }
@@ -389,7 +388,7 @@ impl<'a> Interpreter<'a> {
         }
         // If a recovery check has already waited for this work, do not wait again, unless the loss may be a
         // known one.
-        let has_waited = self.recovery.has_abandoned_backlog() && !self.reporter.may_be_known(None);
+        let has_waited = self.recovery.has_abandoned_backlog() && !self.may_be_known(None);
         if has_waited { Duration::ZERO } else { self.baseline.recovery_timeout }
     }
 
@@ -435,8 +434,33 @@ impl<'a> Interpreter<'a> {
         self.clients.workload_mut().leave_out(f);
     }
 
-    pub(crate) fn record(&self) -> &Record {
-        &self.reporter.record
+    /// The nodes that have crashed. They stay down.
+    pub(crate) fn crashed(&self) -> &BTreeSet<NodeId> {
+        self.reporter.crashed()
+    }
+
+    /// Whether an exit, a missed deadline or a failed recovery rules out a valid verdict.
+    pub(crate) fn has_failed(&self) -> bool {
+        self.reporter.has_failed()
+    }
+
+    /// Whether the run [has failed](Self::has_failed), or any check has a result.
+    pub(crate) fn has_result(&self) -> bool {
+        self.reporter.has_result()
+    }
+
+    pub(crate) fn has_broken_invariant(&self) -> bool {
+        self.reporter.violations() > 0
+    }
+
+    /// The number of operations in the history.
+    pub(crate) fn invocations(&self) -> u64 {
+        self.history.invocations()
+    }
+
+    /// The number of operations in the history that have succeeded.
+    pub(crate) fn successes(&self) -> u64 {
+        self.history.successes()
     }
 
     pub(crate) fn baseline(&self) -> &Baseline {

@@ -72,13 +72,13 @@ impl Interpreter<'_> {
 
     /// Whether a `[[known]]` entry may accept missing work.
     pub(super) fn may_know_loss(&self) -> bool {
-        LOSSES.iter().any(|name| self.reporter.may_be_known(Some(name)))
+        LOSSES.iter().any(|name| self.may_be_known(Some(name)))
     }
 
     /// Ends the trials, since another fault could make the work reappear.
     pub(super) fn end_trials_for_missing_work(&mut self) {
         if !self.faults.is_stopped() && self.faults.scheduler.end_trials() {
-            self.reporter.record.incidents.push((self.world.now(), Incident::EndedByMissingWork));
+            self.reporter.silent_incident(self.world.now(), Incident::EndedByMissingWork);
         }
     }
 

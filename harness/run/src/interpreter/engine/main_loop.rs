@@ -8,7 +8,7 @@ use std::time::Duration;
 use rashomon_core::generator::{Invocation, Next};
 use rashomon_core::recovery::{SampleResult, Signal};
 use rashomon_core::{
-    AnyProbe, Class, Deadline, Event as WorldEvent, Fallback, NodeId, ProbeKind, ProcessExit, Time,
+    Anomaly, AnyProbe, Class, Deadline, Event as WorldEvent, Fallback, NodeId, ProbeKind, ProcessExit, Time,
 };
 use rashomon_nemesis::{Observation, TrialState};
 use rashomon_results::Ended;
@@ -140,11 +140,7 @@ impl Interpreter<'_> {
 
     fn check_can_continue(&self) -> Step {
         self.check_interruption()?;
-        if self.record().crashed.len() == self.nodes().len() {
-            Err(Halt::Ended(Ended::Crashed))
-        } else {
-            Ok(())
-        }
+        if self.crashed().len() == self.nodes().len() { Err(Halt::Ended(Ended::Crashed)) } else { Ok(()) }
     }
 
     /// Fails after Ctrl-C, and once the run has no time left.
@@ -179,8 +175,8 @@ impl Interpreter<'_> {
         if self.history.flush_if_due(now)? {
             let leaders = self.observation.observe_traffic(now, &self.faults, self.world);
             self.set_leaders(leaders);
-            self.faults.observe_return(now, self.world, &mut self.reporter.record);
-            if self.services.needs_health_checks(&self.record().faults) && !self.measurement.is_running() {
+            self.faults.observe_return(now, self.world);
+            if self.services.needs_health_checks(self.faults.injected()) && !self.measurement.is_running() {
                 start_health_checks(self.world);
             }
             self.reporter.report_wait(self.world, LONG_WAIT);
@@ -221,7 +217,7 @@ impl Interpreter<'_> {
             }
             // Do not end the run, since a `[[known]]` entry may accept the assertion. The verdict still reads
             // it from the node's output.
-            WorldEvent::Assertion { .. } if self.reporter.may_be_known(None) => {}
+            WorldEvent::Assertion { .. } if self.may_be_known(None) => {}
             WorldEvent::Assertion { node, report } => {
                 self.reporter.show_violation(&report, &format!("{report} on {node}"));
             }
@@ -236,7 +232,7 @@ impl Interpreter<'_> {
                 self.faults.observe_point(node, *point, self.world)?;
             }
             WorldEvent::Crash { node, report } => {
-                self.reporter.record.crashed.insert(node);
+                self.reporter.add_crashed(node);
                 self.fail("nodes", Failure::new(Class::Crash, "crash", &format!("{node} crashed: {report}")));
             }
             WorldEvent::Retried { process, reason } => self.clients.pool.record_hidden_error(process, reason),
@@ -245,7 +241,7 @@ impl Interpreter<'_> {
                     node,
                     started..self.now(),
                     result.is_err(),
-                    &self.reporter.record.faults,
+                    self.faults.injected(),
                 );
                 self.baseline.add_sample(Signal::Health(node), SampleResult::of(result.is_ok()));
                 self.recovery.observe_health(node, started, result);
@@ -257,12 +253,12 @@ impl Interpreter<'_> {
                     RECOVERY_CHECK,
                     Failure::late("not-ready", DeadlineKind::Start(timeout), timeout, &text),
                 );
-                self.reporter.record.crashed.insert(node);
+                self.reporter.add_crashed(node);
             }
             // This is a failure of the harness, not a violation. The node counts as crashed, so that the
             // system is not required to recover without it.
             WorldEvent::LostControl { node } => {
-                self.reporter.record.crashed.insert(node);
+                self.reporter.add_crashed(node);
                 self.incident(Incident::LostControl { node });
             }
             WorldEvent::InvalidOutput { node, line } => {
@@ -286,9 +282,8 @@ impl Interpreter<'_> {
         self.faults.observe(now, node, probe);
         self.history.sink().probe(at, node, probe);
         self.measurement.observe_probe(at, node, probe, &self.faults);
-        for violation in self.observation.invariants.observe(at, node, probe, &mut self.reporter.record) {
-            self.reporter.record.is_unsafe = true;
-            self.reporter.violation(at, violation);
+        for violation in self.observation.invariants.observe(at, node, probe) {
+            self.reporter.safety_violation(at, violation);
         }
     }
 
@@ -326,7 +321,7 @@ impl Interpreter<'_> {
         anomaly.details.insert("ending".to_owned(), ending.into());
         anomaly.details.insert("started".to_owned(), exit.started.0.into());
         let is_restarting =
-            exit.started > self.reporter.record.totals.start && !exit.has_served && exit.ready_for < STARTING;
+            exit.started > self.main_phase.start() && !exit.has_served && exit.ready_for < STARTING;
         anomaly.details.insert("is_restarting".to_owned(), is_restarting.into());
         anomaly.details.insert("node".to_owned(), node.to_string().into());
         let progress = self.clients.backlog().map(|backlog| backlog.progress());
@@ -336,8 +331,8 @@ impl Interpreter<'_> {
         }
         self.recovery.observe_exit(&exit);
         let symptom = Symptom::Exit(exit.clone());
-        if !self.reporter.observe(self.world, "nodes", symptom, anomaly.clone()) {
-            self.reporter.record.crashed.insert(node);
+        if !self.observe_node_failure(symptom, anomaly.clone()) {
+            self.reporter.add_crashed(node);
         } else if self.world.supervision()?.revive(node) {
             // A fault that asks a node to stop counts the restart itself.
             if exit.stop_request.is_none() {
@@ -348,15 +343,17 @@ impl Interpreter<'_> {
                 self.faults.disturb(exit.at);
             }
         } else {
-            self.reporter.record.crashed.insert(node);
+            self.reporter.add_crashed(node);
             anomaly.because += ", and stays down: it has changed a damaged file, which cannot be restored";
             let late = self.reporter.late(self.world, DeadlineKind::Timeout(Duration::ZERO), Duration::ZERO);
-            self.reporter.observe(self.world, "nodes", Symptom::Late(late), anomaly);
+            self.observe_node_failure(Symptom::Late(late), anomaly);
         }
         Ok(())
     }
 
-    pub(super) fn fail(&mut self, check: &str, failure: Failure) {
-        self.reporter.report(self.world, check, failure);
+    /// Reports why a node has ended, and returns whether the run can continue with it.
+    fn observe_node_failure(&mut self, symptom: Symptom, anomaly: Anomaly) -> bool {
+        let (reporter, run) = self.reporter_and_run();
+        reporter.observe(&run, "nodes", symptom, anomaly)
     }
 }

@@ -30,11 +30,10 @@ impl Interpreter<'_> {
             return Ok(None);
         }
         self.clients.use_planned_rate();
-        let warm = self
-            .run_clients(self.baseline.recovery_timeout, &mut until(|run| run.record().totals.ok > 0))
-            .and_then(|()| {
-                self.run_clients(MAX_WARM_UP.min(measure.steady.unwrap_or_default() / 2), &mut ())
-            });
+        let warm =
+            self.run_clients(self.baseline.recovery_timeout, &mut until(|run| run.successes() > 0)).and_then(
+                |()| self.run_clients(MAX_WARM_UP.min(measure.steady.unwrap_or_default() / 2), &mut ()),
+            );
         // If the workload completed during warm-up, continue, so that the limits report the missing
         // measurement.
         if !matches!(warm, Err(Halt::Ended(Ended::Complete))) {
@@ -68,12 +67,12 @@ impl Interpreter<'_> {
         if is_all_steady {
             meter.end_steady_state(end, before, used);
         }
-        let (seen, mut measurement) =
-            meter.finish(end, unsent, used, self.reporter.record.recoveries.clone());
+        let (seen, mut measurement) = meter.finish(end, unsent, used, self.recovery.log.ended.clone());
         self.clients.use_planned_rate();
         measurement.starved = limits::is_starved(&self.stalls(), start..self.now());
-        limits::check(&mut self.reporter, self.world, &seen, &measurement)?;
-        self.reporter.record.measurement = Some(Box::new(measurement));
+        let (reporter, run) = self.reporter_and_run();
+        limits::check(reporter, &run, &seen, &measurement)?;
+        self.measurement.result = Some(measurement);
         result
     }
 

@@ -6,8 +6,10 @@ mod nemesis;
 mod budget;
 mod recovery;
 mod losses;
+mod failures;
 mod user_tests;
 mod phases;
+mod finish;
 mod warm_up;
 mod measured;
 pub(super) mod interface;
@@ -28,6 +30,7 @@ use super::Sink;
 use super::baseline::Baseline;
 use super::clients::Clients;
 use super::faults::Faults;
+use super::main_phase::MainPhase;
 use super::measure::Instruments;
 use super::observation::SystemView;
 use super::pacing::Pacing;
@@ -39,6 +42,7 @@ use super::services::Services;
 use super::user_tests::Suite;
 use crate::progress::Observer;
 use crate::{SearchRun, TimeBudget};
+use finish::FinalPhase;
 
 /// Runs one plan.
 pub(crate) struct Interpreter<'a> {
@@ -49,6 +53,8 @@ pub(crate) struct Interpreter<'a> {
     history: HistoryLog<'a>,
     reporter: Reporter<'a>,
     clients: Clients<'a>,
+    main_phase: MainPhase,
+    final_phase: FinalPhase,
     faults: Faults,
     baseline: Baseline,
     recovery: Recovery<'a>,
@@ -122,6 +128,8 @@ impl<'a> Interpreter<'a> {
             interrupted,
             reporter: Reporter::new(plan, observer, clock.clone(), options.rules),
             clients: Clients::new(plan, workload, &nodes, roles.clone(), options.replaying, clock.clone()),
+            main_phase: MainPhase::new(plan, clock.clone()),
+            final_phase: FinalPhase::default(),
             baseline: Baseline::new(plan, clock.clone()),
             recovery: Recovery::new(
                 plan,

@@ -20,7 +20,7 @@ impl Interpreter<'_> {
             return Ok(());
         }
         if self.faults.scheduler.is(TrialState::Idle) {
-            self.faults.collect_points(self.plan, self.world, &mut self.reporter.record)?;
+            self.faults.collect_points(self.plan, self.world)?;
             self.share_coverage();
         }
         if self.faults.scheduler.has_trials() {
@@ -59,7 +59,7 @@ impl Interpreter<'_> {
 
     /// Records a fault that had a target, and was skipped nevertheless.
     fn record_refusal(&mut self, fault: &Fault) {
-        if let Some(trial) = self.reporter.record.trials.last_mut() {
+        if let Some(trial) = self.recovery.log.trials.last_mut() {
             trial.refused += 1;
         } else if self.plan.nemesis.random().is_none() {
             let step = format!(
@@ -82,7 +82,7 @@ impl Interpreter<'_> {
             self.faults.scheduler.observe(now, Observation::Calls(&calls));
             let silent = self.services.silent_nodes(&delivered(self.world));
             self.faults.scheduler.observe(now, Observation::Silent(&silent));
-            let unobserved = self.services.given_up(&self.reporter.record);
+            let unobserved = self.services.given_up(self.faults.injected(), &self.stalls());
             self.faults.scheduler.observe(now, Observation::Unobserved(&unobserved));
         }
     }
@@ -107,8 +107,7 @@ impl Interpreter<'_> {
             self.begin_recovery(id)?;
         }
         let crashes = self.faults.active_crashes();
-        let record = &mut self.reporter.record;
-        if let Some(change) = self.faults.begin(command.clone(), self.world, self.history.sink(), record)? {
+        if let Some(change) = self.faults.begin(command.clone(), self.world, self.history.sink())? {
             let before = self.write(change.op(change.begun))?;
             let result = self.while_clients_run(clients, |world| change.apply(world))?;
             self.faults.finish(&change, result, self.world.now(), self.history.sink(), &mut self.reporter)?;
@@ -150,7 +149,7 @@ impl Interpreter<'_> {
                 has_passed: false,
                 refused: 0,
             };
-            self.reporter.record.trials.push(span);
+            self.recovery.log.trials.push(span);
         }
     }
 
@@ -159,7 +158,7 @@ impl Interpreter<'_> {
     fn share_coverage(&mut self) {
         let own = || {
             let mut own = self.faults.scheduler.trial_report().reached.learned;
-            own.points.add(&self.reporter.record.points);
+            own.points.add(self.faults.points());
             own
         };
         if let Some(all) = self.pacing.exchange(own) {
@@ -172,14 +171,14 @@ impl Interpreter<'_> {
     pub(super) fn end_trial(&mut self, has_passed: bool) {
         let latest = self.recovery.current();
         let observed = self.services.observed();
-        let record = &mut self.reporter.record;
-        let Some(span) = record.trials.last_mut().filter(|span| span.until == Time::MAX) else { return };
+        let log = &mut self.recovery.log;
+        let Some(span) = log.trials.last_mut().filter(|span| span.until == Time::MAX) else { return };
         span.until = self.world.now();
         span.has_passed = has_passed;
         if has_passed {
-            let earlier = record.recoveries.iter().filter(|recovery| recovery.healed >= span.from);
+            let earlier = log.ended.iter().filter(|recovery| recovery.healed >= span.from);
             let recoveries: Vec<_> = earlier.cloned().chain(latest).collect();
-            let result = span.result(&record.faults, self.services.outages(), &recoveries, &observed);
+            let result = span.result(self.faults.injected(), self.services.outages(), &recoveries, &observed);
             self.reporter.observer.event(&Event::Trial(&result));
         }
     }

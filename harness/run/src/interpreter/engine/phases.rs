@@ -7,19 +7,17 @@
 use std::time::Duration;
 
 use rashomon_core::recovery::Signal;
-use rashomon_core::{Class, FaultKind, NodeId, Point, Scenario, Time};
+use rashomon_core::{FaultKind, NodeId, Point, Scenario};
 use rashomon_nemesis::{FaultCommand, Seen};
-use rashomon_plan::Random;
 use rashomon_plan::scenarios::{Stage, stage};
-use rashomon_results::{Ended, Note, NoteKind, Overlap};
+use rashomon_results::{Ended, Note, NoteKind};
 use rashomon_verdict::{CheckResult, DeadlineKind, Failure, Incident, OtherCause, RECOVERY_CHECK, Record};
 
 use super::Interpreter;
-use crate::interpreter::capabilities::{delivered, scale_timeouts, silent_connections};
+use crate::interpreter::capabilities::{scale_timeouts, silent_connections};
 use crate::interpreter::clients::backoff::Backoff;
 use crate::interpreter::clients::{Situation, mean_interval};
 use crate::interpreter::faults::breakpoints::seen_instead_of;
-use crate::interpreter::observation::invariants::Invariants;
 use crate::interpreter::policy::Insight;
 use crate::interpreter::recovery::{POLL, Requests, Status, Verify};
 use crate::interpreter::scenarios::{self, Context};
@@ -35,61 +33,7 @@ impl Interpreter<'_> {
         let failure = self.phases(shell).and_then(|()| self.close_timeline()).err();
         // A failure of the harness may have left a trial open.
         self.end_trial(false);
-        self.reporter.update_stalls();
-        let beyond_promises = self.beyond_promises();
-        let record = &mut self.reporter.record;
-        record.notes.extend(beyond_promises);
-        record.notes.extend(self.tests.as_ref().and_then(|suite| suite.verify_results().repetitions()));
-        self.baseline.store(record);
-        if let Some(error) = &failure {
-            record.incidents.push((self.world.now(), Incident::HarnessFailed { error: error.to_string() }));
-            record.ended = Ended::Failed;
-            self.faults.report_unhealed(record);
-        }
-        let trials = self.faults.scheduler.trial_report();
-        record.is_out_of_time |= trials.has_dropped_kinds;
-        if record.ended == Ended::TimeLimit && (self.faults.has_none_left() || record.is_out_of_time) {
-            record.ended = if record.is_out_of_time { Ended::Budget } else { Ended::FaultsDone };
-        }
-        record.remaining_trials = trials.remaining;
-        let injected = self.pacing.share_injections(record);
-        let named = self.plan.nemesis.random().map(Random::named_kinds).unwrap_or_default();
-        record.missing_kinds =
-            named.iter().filter(|kind| !injected.contains(kind)).map(ToString::to_string).collect();
-        record.silent = silent_connections(self.world);
-        record.note_hung_calls(self.world.now(), self.baseline.recovery_timeout);
-        record.totals.leader_changes = self.faults.leader_changes();
-        if record.totals.tested > Time::ZERO {
-            self.observation.report(&self.faults, &mut self.reporter);
-        }
-        if !trials.postponed.is_empty() {
-            self.services.report_silence(
-                &trials.postponed,
-                &delivered(self.world),
-                &mut self.reporter.record,
-            );
-        }
-        self.report_budget();
-        self.faults.report_points(&mut self.reporter.record);
-        self.services.finish(self.world.now(), &mut self.reporter.record);
-        self.measurement.finish(self.world.now(), &mut self.reporter.record);
-        (self.reporter.record, failure)
-    }
-
-    /// A note if an experiment has gone beyond what the system promises.
-    fn beyond_promises(&self) -> Option<Note> {
-        let has_wiped_too_many = self.plan.kinds().into_iter().any(FaultKind::wipes_disk)
-            && self.faults.roles.has_too_many_losses();
-        let too_many =
-            || format!("{} does not promise to survive a wipe of these nodes", self.plan.system.name);
-        if let Some(reason) = self.plan.unpromised_fault().or_else(|| has_wiped_too_many.then(too_many)) {
-            return Some(Note::new(
-                NoteKind::BeyondPromises,
-                format!("{reason}. Damage by the fault is no bug"),
-            ));
-        }
-        let reason = self.plan.unpromised_progress().filter(|_| self.plan.is_experiment())?;
-        Some(Note::new(NoteKind::ProgressNotPromised, format!("{reason}. A lack of progress is no bug")))
+        (self.finish(failure.as_ref()), failure)
     }
 
     fn phases(&mut self, shell: Option<&mut Shell>) -> Fallible {
@@ -99,7 +43,7 @@ impl Interpreter<'_> {
         if let Err(halt) =
             self.warm_up().and_then(|()| self.warm_up_tests()).and_then(|()| self.run_workload(shell))
         {
-            self.reporter.halted(self.world, RECOVERY_CHECK, halt)?;
+            self.conclude(RECOVERY_CHECK, Err(halt))?;
         }
         self.end_trial(false);
         self.close_baseline();
@@ -117,9 +61,9 @@ impl Interpreter<'_> {
         let writes = &self.baseline.writes;
         if recovered.is_ok() && writes.is_tried && !writes.has_any() && !self.policy.is_by_hand {
             let result = CheckResult::NoEvidence("no write has ever succeeded".to_owned());
-            self.reporter.record.add_check(RECOVERY_CHECK, Class::Liveness, result);
+            self.reporter.add_check(RECOVERY_CHECK, result);
         } else {
-            self.reporter.conclude(self.world, RECOVERY_CHECK, recovered)?;
+            self.conclude(RECOVERY_CHECK, recovered)?;
         }
         self.history.sink().flush()?;
         self.baseline.selectors.finish()
@@ -144,9 +88,8 @@ impl Interpreter<'_> {
             inspection.report_syncs();
         }
         self.clients.use_planned_rate();
-        self.reporter.record.totals.start = start;
+        self.main_phase.begin(start, self.policy.counts_overlap);
         self.clients.mixer.start(start);
-        self.reporter.record.totals.overlap = self.policy.counts_overlap.then(Overlap::default);
         let result = match (shell, usage) {
             (Some(shell), _) => {
                 scale_timeouts(self.world, self.policy.shell_timeouts);
@@ -157,22 +100,18 @@ impl Interpreter<'_> {
             (None, None) => self.run_to_time_limit(),
         };
         self.clients.update_mix(self.world.now(), Situation::Measuring);
-        self.reporter.record.mixes = self.clients.mixer.finish();
-        if self.record().write_operations.is_empty() {
-            self.reporter.record.totals.overlap = None;
+        self.main_phase.end(self.world.now(), self.clients.mixer.finish());
+        for note in self.faults.end_plan() {
+            self.report(Report::Note(note));
         }
-        self.reporter.record.totals.tested = self.world.now().since(start).into();
-        self.faults.report_plan(&mut self.reporter.record);
-        let served = self.reporter.record.totals.served;
         let result = result.and_then(|()| self.check_after_last_fault());
-        self.reporter.record.totals.served = served;
-        self.faults.collect_points(self.plan, self.world, &mut self.reporter.record)?;
+        self.faults.collect_points(self.plan, self.world)?;
         if matches!(result, Ok(()) | Err(Halt::Ended(Ended::Complete))) {
             let seen = Seen {
                 time_limit: self.plan.time_limit,
                 is_complete: result.is_err(),
                 events: &|on| self.observation.events.describe(on),
-                points: &|point: &Point| seen_instead_of(&self.reporter.record, point),
+                points: &|point: &Point| seen_instead_of(self.faults.points(), point),
             };
             for step in self.faults.scheduler.unfired(&seen) {
                 self.incident(Incident::NeverFired { step });
@@ -184,7 +123,7 @@ impl Interpreter<'_> {
     /// Runs the workload until the time limit. The time that the plan's faults have waited does not count.
     fn run_to_time_limit(&mut self) -> Step {
         let mut added = Duration::ZERO;
-        let is_over = |run: &Interpreter<'_>| run.faults.has_none_left() || run.record().is_out_of_time;
+        let is_over = |run: &Interpreter<'_>| run.faults.has_none_left() || run.pacing.is_out_of_time;
         self.run_clients_as_planned(self.plan.time_limit, &mut until(is_over))?;
         loop {
             let more = self.faults.scheduler.waited(self.world.now()).saturating_sub(added);
@@ -192,7 +131,7 @@ impl Interpreter<'_> {
                 return Ok(());
             }
             added += more;
-            self.run_clients_as_planned(more, &mut until(|run| run.record().is_out_of_time))?;
+            self.run_clients_as_planned(more, &mut until(|run| run.pacing.is_out_of_time))?;
         }
     }
 
@@ -255,7 +194,7 @@ impl Interpreter<'_> {
         let reads = self.settle_and_read(&[])?;
         // A run that has dropped trials is not complete. If its failure is known, a fresh cluster then runs
         // those trials, so that the known failure hides no other.
-        self.reporter.record.is_complete =
+        self.final_phase.is_complete =
             reads.is_ok() && self.check_nodes().is_ok() && !self.faults.has_dropped_trials;
         if let Status::Failed { .. } = self.recovery.status()
             && let Err(Halt::Failed(failure)) = reads
@@ -263,7 +202,7 @@ impl Interpreter<'_> {
             return Err(Failure { other_cause: Some(OtherCause::FailedRecovery), ..*failure }.into());
         }
         // Checkers expect that nothing changes after the final reads, so new writes are not in the history.
-        let has_writes = !self.clients.is_exhausted() && self.reporter.record.ended != Ended::Complete;
+        let has_writes = !self.clients.is_exhausted() && self.reporter.ended() != Ended::Complete;
         let writes = has_writes.then(|| Load { is_unrecorded: true, ..Load::default() });
         let summary =
             health::check(self, reads, writes.as_ref(), |run| run.run_scenarios(Stage::AfterFinalReads))?;
@@ -288,7 +227,7 @@ impl Interpreter<'_> {
     fn settle_and_read(&mut self, down: &[NodeId]) -> Step<Step<usize>> {
         let healed = self.now();
         self.wait(self.plan.system.settle)?;
-        self.reporter.record.totals.settle = Time::ZERO + self.plan.system.settle;
+        self.final_phase.settle = self.plan.system.settle;
         self.reporter.enter(Phase::FinalReads);
         self.close()?;
         if self.policy.throttles_final_reads {
@@ -297,11 +236,10 @@ impl Interpreter<'_> {
         let first = self.history.next_index();
         let reads = self.read_in_rounds(down);
         if reads.is_ok() {
-            self.reporter.record.final_reads = first..self.history.next_index();
-            self.reporter.record.lacks_final_reads = false;
+            self.final_phase.reads = Some(first..self.history.next_index());
             // With a backlog, the run has waited for as long as the system made progress.
             if !self.plan.system.settle.is_zero() && self.clients.backlog().is_none() {
-                self.reporter.record.settling = Some(healed..self.now());
+                self.final_phase.settling = Some(healed..self.now());
             }
         }
         Ok(reads)
@@ -342,7 +280,7 @@ impl Interpreter<'_> {
         // lag, and requests that timed out may still be queued.
         let may_lag = self.clients.backlog().is_some();
         if may_lag && self.recovery.status() == (Status::Failed { was_starved: true }) {
-            self.reporter.record.settling = Some(self.reporter.starved_recovery().ok_or(Halt::Reported)?);
+            self.final_phase.settling = Some(self.starved_recovery().ok_or(Halt::Reported)?);
             return Ok(());
         }
         if has_backlog(self) { Err(Halt::Reported) } else { Ok(()) }
@@ -385,8 +323,7 @@ impl Interpreter<'_> {
         let end = self.run_clients(timeout * 20, &mut ());
         let length = self.elapsed(start);
         let late = |deadline| self.reporter.late(self.world, deadline, length);
-        self.reporter.record.closing =
-            Some([DeadlineKind::Timeout(timeout), DeadlineKind::Operation].map(late));
+        self.final_phase.closing = Some([DeadlineKind::Timeout(timeout), DeadlineKind::Operation].map(late));
         match end {
             Err(Halt::Ended(Ended::Complete)) => return Ok(()),
             Ok(()) => {
@@ -451,17 +388,14 @@ impl Interpreter<'_> {
     fn run_scenarios(&mut self, now: Stage) -> Step {
         for scenario in self.plan.scenarios.iter().copied().filter(|scenario| stage(*scenario) == now) {
             let name = scenario.name();
-            let record = &self.reporter.record;
-            let has_passed = !record.has_failed
-                && record.checks.iter().all(|check| matches!(check.result, CheckResult::Completed(_)));
-            let may_be_known = self.reporter.may_be_known(None)
-                && record.crashed.is_empty()
+            let may_be_known = self.may_be_known(None)
+                && self.crashed().is_empty()
                 && !self.reporter.observer.has_violation();
-            if record.ended == Ended::TimeLimit && (has_passed || may_be_known) {
+            if self.reporter.ended() == Ended::TimeLimit && (self.reporter.has_passed_all() || may_be_known) {
                 self.reporter.enter(Phase::Scenario(name));
                 self.run_scenario(scenario)?;
             }
-            if self.reporter.record.ended == Ended::Complete {
+            if self.reporter.ended() == Ended::Complete {
                 self.incident(Incident::ScenarioCutShort { name: name.to_owned() });
             }
         }
@@ -469,27 +403,27 @@ impl Interpreter<'_> {
     }
 
     fn run_scenario(&mut self, scenario: Scenario) -> Step {
-        let coverage = self.reporter.record.coverage.clone();
-        let violations = self.reporter.record.violations.len();
+        let coverage = self.faults.coverage().clone();
+        let violations = self.reporter.violations();
         if stage(scenario) == Stage::Last {
-            self.observation.invariants = Invariants::default();
+            self.observation.invariants.stop();
         }
         let has_recovery_invariants = !self.observation.invariants.about_recovery().is_empty();
         let context =
             Context { last_requests: self.clients.last_requests().clone(), has_recovery_invariants };
         let result = scenarios::run(self, scenario, &context);
         // An invariant violated during the scenario is reported with the other invariants.
-        let summary = if self.reporter.record.violations.len() > violations {
+        let summary = if self.reporter.violations() > violations {
             Err(Halt::Reported)
         } else {
             Ok(scenario.summary().to_owned())
         };
-        self.reporter.conclude(self.world, scenario.name(), result.and(summary))?;
+        self.conclude(scenario.name(), result.and(summary))?;
         self.drain(&mut ())?;
         let healed = self.heal_all();
         // The coverage table counts only the faults of the plan.
         if !matches!(scenario, Scenario::RepeatedFaults) {
-            self.reporter.record.coverage = coverage;
+            self.faults.restore_coverage(coverage);
         }
         healed
     }

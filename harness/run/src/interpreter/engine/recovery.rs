@@ -1,6 +1,7 @@
 //! Connects the [recovery part](crate::interpreter::recovery) to the run: passes it the samples, carries out
 //! its commands, and stores its timelines.
 
+use std::ops::Range;
 use std::time::Duration;
 
 use rashomon_core::{FaultId, ReasonKind, Time};
@@ -33,7 +34,7 @@ impl Interpreter<'_> {
         if self.faults.has_none_left() {
             return Ok(());
         }
-        self.reporter.record.recovery_checks.push(self.world.now());
+        self.recovery.log.checks.push(self.world.now());
         self.resume_work()?;
         if self.faults.has_none_left() {
             return Ok(());
@@ -182,14 +183,14 @@ impl Interpreter<'_> {
             let error = completed.op.error.clone().unwrap_or_default();
             return self.reporter.incident_once(completed.op.time, Incident::Unsent { error });
         }
-        let has_served = self.record().totals.ok > 0;
+        let has_served = self.successes() > 0;
         if has_served && completed.result_without_retries().is_error() {
             self.recovery.observe_error(&mut self.clients);
         }
         if self.faults.quiet_since().is_some_and(|quiet| completed.open.invoked >= quiet)
             && let Some(result) = self.recovery.observe_freshness(completed, &mut self.clients)
         {
-            self.reporter.record.stale_answers.add(result, 1);
+            self.recovery.log.stale_answers.add(result, 1);
         }
         let is_sampled = self.recovery.timeline().is_some() || self.recovery.is_in_baseline() && has_served;
         if !self.clients.is_of_workload(completed.open.thread) {
@@ -216,8 +217,6 @@ impl Interpreter<'_> {
             self.reporter.incident_once(self.now(), Incident::StalledBaseline);
         }
         self.baseline.close();
-        // Whether stalls may explain a later failure depends on this, and decides how the run goes on.
-        self.baseline.store(&mut self.reporter.record);
     }
 
     /// Records whether the faults have ended, and which nodes are ready.
@@ -228,7 +227,7 @@ impl Interpreter<'_> {
         let now = self.now();
         // A recovery begins when all containers run. The kubelet's back-off is not the system's time.
         if self.policy.awaits_kubelet
-            && self.world.running().len() + self.record().crashed.len() < self.nodes().len()
+            && self.world.running().len() + self.crashed().len() < self.nodes().len()
         {
             self.faults.disturb(now);
             self.recovery.postpone_healing(now);
@@ -274,13 +273,13 @@ impl Interpreter<'_> {
         let circumstances = ended.is_required.then(|| self.circumstances(&ended));
         let EndedTimeline { timeline, judgement, summary, is_required, .. } = ended;
         if !timeline.faults.is_empty() {
-            self.reporter.record.recoveries.push(summary);
+            self.recovery.log.ended.push(summary);
         }
         let facts = RecoveryFacts { judgement, timeline, circumstances };
         let stored = self.history.sink().recovery(&facts);
         if is_required && facts.judgement.outage().is_some() {
             self.go_on_after(&facts);
-            self.reporter.record.failed_recoveries.push(facts);
+            self.recovery.log.failed.push(facts);
         }
         Ok(stored?)
     }
@@ -325,12 +324,20 @@ impl Interpreter<'_> {
         }
     }
 
+    /// The time of the last failed recovery that stalls may have delayed.
+    pub(super) fn starved_recovery(&self) -> Option<Range<Time>> {
+        let run = self.so_far(self.world, self.faults.injected());
+        let starved = self.recovery.log.failed.iter().rfind(|facts| self.reporter.is_starved(&run, facts))?;
+        starved.circumstances.as_ref().map(|circumstances| circumstances.late.from..circumstances.late.until)
+    }
+
     /// Decides how the run goes on after a failed recovery. The trials end, since another fault could repair
     /// the system or make its work reappear, and so hide the failure.
     fn go_on_after(&mut self, facts: &RecoveryFacts) {
-        let is_starved = self.reporter.is_starved(facts);
+        let (reporter, run) = self.reporter_and_run();
+        let is_starved = reporter.is_starved(&run, facts);
         let outcome = facts.outcome(is_starved);
-        self.reporter.show_outcome(&outcome);
+        reporter.show_outcome(&run, &outcome);
         self.recovery.observe_outcome(&outcome, is_starved, &mut self.clients);
         match outcome {
             Outcome::Passed | Outcome::Consequence => {}

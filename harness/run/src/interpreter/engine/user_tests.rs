@@ -3,7 +3,7 @@
 use std::ops::Range;
 use std::time::Duration;
 
-use rashomon_core::{Class, Op, TestCommand, Time, UserTests};
+use rashomon_core::{Op, TestCommand, Time, UserTests};
 use rashomon_results::Ended;
 use rashomon_verdict::recovery::TESTS_CHECK;
 use rashomon_verdict::{CheckResult, Incident};
@@ -65,7 +65,7 @@ impl<'a> Interpreter<'a> {
         let start = self.now();
         let result = self.with_tests(Suite::verify_once)?.expect("a system with `verify` has a suite");
         if self.reporter.phase() == Phase::Main {
-            self.reporter.count_service(start..self.now());
+            self.main_phase.count_service(start..self.now());
         }
         Ok(result)
     }
@@ -74,14 +74,9 @@ impl<'a> Interpreter<'a> {
     pub(super) fn end_tests(&mut self) -> Step {
         let (Some(suite), Ok(())) = (&self.tests, self.check_system()) else { return Ok(()) };
         if self.plan.test_command(TestCommand::Verify).is_some() {
-            let record = &mut self.reporter.record;
-            record.add_check(
-                TESTS_CHECK,
-                Class::Liveness,
-                CheckResult::Completed(suite.verify_results().summary()),
-            );
+            self.reporter.add_check(TESTS_CHECK, CheckResult::Completed(suite.verify_results().summary()));
             if self.policy.is_by_hand {
-                record.operations.count(true);
+                self.main_phase.count_operation(false, true);
             }
         }
         if !self.policy.is_by_hand {
@@ -138,8 +133,8 @@ impl TestRunner for Interpreter<'_> {
     }
 
     fn last_fault(&self) -> Option<&str> {
-        let start = self.record().totals.start;
-        let fault = self.record().faults.last()?;
+        let start = self.main_phase.start();
+        let fault = self.faults.injected().last()?;
         (start > Time::ZERO && fault.from >= start).then_some(&fault.text)
     }
 

@@ -35,7 +35,7 @@ impl Interpreter<'_> {
             return Ok(());
         }
         if self.plan.system.recovery.is_adaptive {
-            self.baseline.adapt_timeout(self.reporter.record.totals.first_ok.unwrap_or(self.world.now()));
+            self.baseline.adapt_timeout(self.history.first_success().unwrap_or(self.world.now()));
         }
         if let Ok(supervision) = self.world.supervision() {
             supervision.set_recovery_timeout(self.baseline.recovery_timeout);
@@ -87,7 +87,7 @@ impl Interpreter<'_> {
         self.world
             .supervision()?
             .set_recovery_timeout(self.baseline.recovery_timeout.max(start.unwrap_or_default()));
-        self.faults.collect_points(self.plan, self.world, &mut self.reporter.record)?;
+        self.faults.collect_points(self.plan, self.world)?;
         let at_most = self.pacing.time_for_first_starts();
         while let Some(crash) = starts.next(self.world.now(), at_most, &mut self.faults.scheduler) {
             self.faults.breakpoints.replace(vec![crash.attempt.breakpoint.clone()], self.world)?;
@@ -97,7 +97,7 @@ impl Interpreter<'_> {
             let Some(disruption) = disruption else {
                 self.faults.breakpoints.replace(Vec::new(), self.world)?;
                 self.await_start()?;
-                crash.miss(self.world.now(), &mut self.faults.scheduler, &mut self.reporter);
+                crash.miss(self.world.now(), &mut self.faults, &mut self.reporter);
                 continue;
             };
             let id = crash.id.unwrap_or_else(|| self.faults.scheduler.take_id());
@@ -146,7 +146,7 @@ impl Interpreter<'_> {
     /// Delays random faults until a system without a warm-up has served a request in real time. Only then is
     /// a later outage evidence against it. A script keeps its times, since it may aim at the start.
     pub(super) fn await_first_service(&mut self) -> Step {
-        let is_needed = self.record().is_in_real_time
+        let is_needed = self.reporter.clock.measures_stalls()
             && !self.policy.warms_up
             && !self.policy.is_by_hand
             && self.plan.has_clients()
@@ -155,7 +155,7 @@ impl Interpreter<'_> {
             return Ok(());
         }
         self.clients.use_planned_rate();
-        self.run_clients(self.baseline.recovery_timeout, &mut until(|run| run.record().totals.ok > 0))
+        self.run_clients(self.baseline.recovery_timeout, &mut until(|run| run.successes() > 0))
     }
 
     /// Begins the baseline, and delays the first fault until it has enough samples.
@@ -176,7 +176,7 @@ impl Interpreter<'_> {
             self.drain(&mut ())?;
             if self.workload().final_reads().first().is_some_and(|read| self.baseline.doubts_fallbacks(read))
             {
-                self.reporter.record.notes.retain(|note| note.kind != NoteKind::NodesDoNotServe);
+                self.reporter.withdraw_notes(NoteKind::NodesDoNotServe);
                 self.baseline.fallbacks = health::learn_fallbacks(self)?;
             }
         }

@@ -3,7 +3,7 @@
 use rashomon_core::{Breakpoint, Disruption, MessagePoint, NodeId, Point, Time, World};
 use rashomon_nemesis::{FaultCommand, Observation};
 use rashomon_plan::Plan;
-use rashomon_results::{Note, NoteKind, Tries};
+use rashomon_results::{Note, NoteKind, PointCoverage, Tries};
 use rashomon_verdict::Record;
 
 use super::Faults;
@@ -68,13 +68,8 @@ impl Faults {
         }
     }
 
-    /// Passes the points that the world has seen to the record and to the search.
-    pub(crate) fn collect_points(
-        &mut self,
-        plan: &Plan,
-        world: &mut dyn World,
-        record: &mut Record,
-    ) -> Fallible {
+    /// Passes the points that the world has seen to the coverage and to the search.
+    pub(crate) fn collect_points(&mut self, plan: &Plan, world: &mut dyn World) -> Fallible {
         let has_files = plan.nemesis.has_crash_points();
         let has_messages = plan.nemesis.has_message_points();
         if !has_files && !has_messages {
@@ -88,10 +83,10 @@ impl Faults {
         };
         counts.retain(|(point, _)| if point.file().is_some() { has_files } else { has_messages });
         for (point, _) in &counts {
-            record.points.record(point, Tries::default());
+            self.log.points.record(point, Tries::default());
         }
         if let Some(search) = self.scheduler.crash_search() {
-            search.observe(counts, world.now().since(Time::ZERO), record.faults.len());
+            search.observe(counts, world.now().since(Time::ZERO), self.log.injected.len());
         }
         Ok(())
     }
@@ -109,15 +104,15 @@ impl Faults {
 
 /// Explains why `point` was never reached, by listing the similar points that did occur. The result is the
 /// end of a sentence.
-pub(crate) fn seen_instead_of(record: &Record, point: &Point) -> String {
+pub(crate) fn seen_instead_of(points: &PointCoverage, point: &Point) -> String {
     let point = match point {
         Point::File(point) => point,
         Point::Message(point) => {
-            if record.points.iter().filter_map(|(seen, _)| seen.message()).any(|seen| point.matches(seen)) {
+            if points.iter().filter_map(|(seen, _)| seen.message()).any(|seen| point.matches(seen)) {
                 return " (that message was seen, but not often enough while the step waited)".to_owned();
             }
             let any = MessagePoint { name: "*".to_owned(), ..point.clone() };
-            let seen = record.points.iter().filter_map(|(seen, _)| seen.message());
+            let seen = points.iter().filter_map(|(seen, _)| seen.message());
             let mut names: Vec<&str> =
                 seen.filter(|seen| any.matches(seen)).map(|seen| seen.name.as_str()).collect();
             names.sort_unstable();
@@ -126,8 +121,7 @@ pub(crate) fn seen_instead_of(record: &Record, point: &Point) -> String {
             return format!(" (seen: {names:.500})");
         }
     };
-    let seen =
-        record.points.iter().filter_map(|(seen, _)| seen.file()).filter(|seen| seen.during == point.during);
+    let seen = points.iter().filter_map(|(seen, _)| seen.file()).filter(|seen| seen.during == point.during);
     let mut names: Vec<&str> = seen.map(|seen| seen.operation.as_str()).collect();
     names.dedup();
     if names.contains(&point.operation.as_str()) {

@@ -10,7 +10,6 @@ use rashomon_core::{
 use rashomon_nemesis::FaultCommand;
 use rashomon_plan::MaxDown;
 use rashomon_results::{Coverage, ScheduleEntry, ScheduleEvent};
-use rashomon_verdict::Record;
 
 use super::{Faults, is_mild};
 use crate::interpreter::record::reporter::Reporter;
@@ -50,7 +49,6 @@ impl Faults {
         order: FaultCommand,
         world: &mut dyn World,
         sink: &mut dyn Sink,
-        record: &mut Record,
     ) -> Fallible<Option<Change>> {
         let (FaultCommand::Skip { id, .. } | FaultCommand::Inject { id, .. } | FaultCommand::Heal { id }) =
             order;
@@ -62,7 +60,7 @@ impl Faults {
         }
         match order {
             FaultCommand::Skip { id, fault } => {
-                self.retry(world.now(), fault.kind(), record);
+                self.retry(world.now(), fault.kind());
                 let mut entry = ScheduleEntry::new(world.now(), id, ScheduleEvent::Skipped);
                 entry.fault = Some(fault);
                 let limit = if self.scheduler.max_down == MaxDown::All { "" } else { " within `max-down`" };
@@ -75,7 +73,7 @@ impl Faults {
                 entry.fault = Some(fault);
                 entry.disruption = Some(disruption.clone());
                 entry.leader = self.leader_for(&disruption).filter(|leader| world.running().contains(leader));
-                self.record_point(&mut entry, &disruption, record);
+                self.record_point(&mut entry, &disruption);
                 sink.schedule(&entry)?;
                 if entry.point.as_ref().and_then(Point::message).is_some() {
                     world.breakpoints()?.claim_message(id);
@@ -86,7 +84,7 @@ impl Faults {
                 sink.trace(&|| TraceEvent::Fault { at: begun, id, text: text() });
                 // Active from the first attempt: an injection that fails half-way is healed as well.
                 self.active.insert(id, disruption.clone());
-                self.record_injection(&entry, &disruption, &description, world.now(), record);
+                self.record_injection(&entry, &disruption, &description, world.now());
                 Ok(Some(Change { id, disruption, description, is_healing: false, begun }))
             }
             FaultCommand::Heal { id } => {
@@ -144,8 +142,9 @@ impl Faults {
         mut impact: Impact,
         now: Time,
         sink: &mut dyn Sink,
-        Reporter { observer, record, plan, .. }: &mut Reporter<'_>,
+        reporter: &mut Reporter<'_>,
     ) -> Fallible {
+        let plan = reporter.plan;
         // `verify` tests the restart, even if no request arrived while the node was down.
         impact.took_effect |=
             disruption.kind().is_crash() && plan.test_command(TestCommand::Verify).is_some();
@@ -159,7 +158,7 @@ impl Faults {
             impact.counts.add(point.file().map_or(Counter::MessagePoints, |_| Counter::CrashPoints), 1);
             impact.took_effect = true;
         }
-        if let Some(fault) = record.faults.iter_mut().rfind(|fault| fault.id == id) {
+        if let Some(fault) = self.log.injected.iter_mut().rfind(|fault| fault.id == id) {
             fault.until = now;
             fault.held = std::mem::take(&mut impact.held);
             fault.has_failed_heal = impact.counts.get(Counter::FailedHeals) > 0;
@@ -176,13 +175,13 @@ impl Faults {
         }
         let kind = disruption.kind();
         self.restarts += restarts(disruption, &impact);
-        record.add_details(kind, &impact.details);
-        record.coverage.entry(kind).or_insert_with(|| Coverage::new(kind)).add(&impact);
-        self.retry(now, kind, record);
+        reporter.add_details(kind, &impact.details);
+        self.log.coverage.entry(kind).or_insert_with(|| Coverage::new(kind)).add(&impact);
+        self.retry(now, kind);
         let mut entry = ScheduleEntry::new(now, id, ScheduleEvent::Healed);
         entry.impact = Some(impact);
         sink.schedule(&entry)?;
-        observer.event(&Event::Healed(id));
+        reporter.observer.event(&Event::Healed(id));
         Ok(())
     }
 }

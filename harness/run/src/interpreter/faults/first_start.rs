@@ -11,6 +11,7 @@ use rashomon_nemesis::{Attempt, FaultScheduler, Moment, planned};
 use rashomon_plan::Plan;
 use rashomon_verdict::Incident;
 
+use super::Faults;
 use super::breakpoints::seen_instead_of;
 use crate::interpreter::record::reporter::Reporter;
 
@@ -100,11 +101,11 @@ impl<'a> FirstStarts<'a> {
 
 impl Crash {
     /// Records that the nodes got ready without reaching the point.
-    pub(crate) fn miss(&self, now: Time, scheduler: &mut FaultScheduler, reporter: &mut Reporter<'_>) {
+    pub(crate) fn miss(&self, now: Time, faults: &mut Faults, reporter: &mut Reporter<'_>) {
         if let Some(point) = &self.named {
-            let step = format!("no node reached {point}{}", seen_instead_of(&reporter.record, point));
+            let step = format!("no node reached {point}{}", seen_instead_of(faults.points(), point));
             reporter.incident(now, Incident::NeverFired { step });
-        } else if let Some(search) = scheduler.crash_search() {
+        } else if let Some(search) = faults.scheduler.crash_search() {
             search.miss(&self.attempt, Duration::ZERO);
         }
     }

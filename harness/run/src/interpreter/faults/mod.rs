@@ -5,6 +5,7 @@ mod change;
 mod effect;
 pub(super) mod first_start;
 mod leaders;
+mod log;
 mod membership;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -13,17 +14,17 @@ use std::time::Duration;
 
 use rashomon_core::{
     AnyProbe, Cluster, Disruption, Downtime, Family, Fault, FaultId, FaultKind, Link, NodeId, Outcome, Point,
-    Roles, Skew, Target, Time, World,
+    Roles, Target, Time, World,
 };
 use rashomon_nemesis::{FaultCommand, FaultScheduler, Observation, TrialState, hit, leaves_majority};
 use rashomon_plan::{ExternalProgram, MaxDown, Plan, is_first_start};
 use rashomon_results::services::ALL;
-use rashomon_results::{Coverage, Note, NoteKind, ScheduleEntry, Tries, UntestedFault, disruption};
-use rashomon_verdict::{InjectedFault, MAX_KEPT, Record};
+use rashomon_results::{ScheduleEntry, Tries, disruption};
 
 use breakpoints::Breakpoints;
 use effect::FailedRequests;
 use leaders::Leaders;
+use log::FaultLog;
 use membership::Membership;
 
 /// Polling interval while a fault is still ending.
@@ -55,7 +56,7 @@ pub(crate) struct Faults {
     at_points: BTreeMap<FaultId, Point>,
     leaders: Leaders,
     pub(super) active: BTreeMap<FaultId, Disruption>,
-    pub(super) failed_requests: FailedRequests,
+    failed_requests: FailedRequests,
     /// The highest fault id so far.
     last_id: Option<FaultId>,
     pub(super) membership: Membership,
@@ -71,6 +72,7 @@ pub(crate) struct Faults {
     recorded: Option<Receiver<FaultCommand>>,
     /// Whether a failed recovery has ended the trials before all faults or services were tested.
     pub(super) has_dropped_trials: bool,
+    log: FaultLog,
 }
 
 impl Faults {
@@ -109,6 +111,7 @@ impl Faults {
             next_ending_poll: Time::ZERO,
             recorded,
             has_dropped_trials: false,
+            log: FaultLog::new(plan),
         }
     }
 
@@ -123,14 +126,6 @@ impl Faults {
     /// The next fault that a test in Rust has injected or healed itself.
     pub(super) fn next_recorded(&self) -> Option<FaultCommand> {
         self.recorded.as_ref()?.try_recv().ok()
-    }
-
-    /// Records when the nodes are ready again after the last fault.
-    pub(super) fn observe_return(&self, now: Time, world: &dyn World, record: &mut Record) {
-        let Some(fault) = record.faults.last_mut() else { return };
-        if fault.ready.is_none() && self.active.is_empty() && world.ready().len() == self.nodes.len() {
-            fault.ready = Some(now);
-        }
     }
 
     /// Lets the nemesis begin.
@@ -208,61 +203,6 @@ impl Faults {
         self.disturbed = self.disturbed.max(Some(until));
     }
 
-    /// Keeps a fault for the verdict, and counts the nodes whose data it destroys.
-    fn record_injection(
-        &mut self,
-        entry: &ScheduleEntry,
-        disruption: &Disruption,
-        description: &str,
-        from: Time,
-        record: &mut Record,
-    ) {
-        let kind = disruption.kind();
-        if kind.destroys_synced_data() {
-            for node in disruption.nodes() {
-                self.roles.record_loss(*node);
-            }
-            if disruption.nodes().iter().any(|node| self.sharing.contains(node)) {
-                let reason = "the files in {shared} were left intact".to_owned();
-                record.untested.push(UntestedFault { partial: true, ..UntestedFault::new(kind, reason) });
-            }
-        }
-        let mut fault = InjectedFault {
-            id: entry.id,
-            point: entry.point.clone(),
-            nodes: disruption.nodes().to_vec(),
-            text: format!("{kind} {description}"),
-            services: self.services(disruption),
-            ..InjectedFault::new(kind, from)
-        };
-        match disruption {
-            Disruption::Clock { skew: Skew::Ahead(by) | Skew::Strobe { by, .. }, .. } => {
-                fault.sets_back = *by;
-            }
-            Disruption::Links { links, .. } => {
-                fault.is_internal =
-                    fault.services.iter().any(|role| !self.isolates_one(self.roles.nodes(role), links));
-            }
-            Disruption::Membership { steps } => {
-                fault.nodes.extend(
-                    self.nodes.iter().filter(|node| steps.iter().any(|members| !members.contains(node))),
-                );
-            }
-            _ => {}
-        }
-        record.faults.push(fault);
-    }
-
-    /// Counts the faults that are still active because an error has ended the run. Only a healing shows
-    /// whether a fault took effect.
-    pub(super) fn report_unhealed(&self, record: &mut Record) {
-        for kind in self.active.values().map(Disruption::kind) {
-            let coverage = record.coverage.entry(kind).or_insert_with(|| Coverage::new(kind));
-            coverage.injected += 1;
-            coverage.unfinished += 1;
-        }
-    }
-
     /// Treats the cluster as if it had never had a fault.
     pub(super) fn forget_disturbance(&mut self) {
         self.changed = Time::ZERO;
@@ -271,13 +211,13 @@ impl Faults {
 
     /// If a node waits at a point for this fault, adds that point to the schedule `entry`, and counts the
     /// point as tried.
-    fn record_point(&mut self, entry: &mut ScheduleEntry, disruption: &Disruption, record: &mut Record) {
+    fn record_point(&mut self, entry: &mut ScheduleEntry, disruption: &Disruption) {
         let kind = disruption.kind();
         let reached = &mut self.breakpoints.reached;
         let reached = reached.take_if(|(node, point)| point.takes(kind) && disruption.nodes().contains(node));
         let Some((_, point)) = reached else { return };
         self.at_points.insert(entry.id, point.clone());
-        record.points.record(&point, Tries::one(kind));
+        self.log.points.record(&point, Tries::one(kind));
         if let Some(search) = self.scheduler.crash_search() {
             search.hit(&point, kind);
         }
@@ -309,13 +249,6 @@ impl Faults {
         assert!(self.stopped, "the nemesis goes on while it is running");
         self.stopped = false;
         self.scheduler.postpone(now);
-    }
-
-    /// Records what a script or a recording has planned, and where the faults had to hit other nodes.
-    pub(super) fn report_plan(&self, record: &mut Record) {
-        record.planned_times = self.scheduler.planned_times().to_vec();
-        let deviations = self.scheduler.deviations().iter().take(MAX_KEPT);
-        record.notes.extend(deviations.map(|text| Note::new(NoteKind::Deviation, text.clone())));
     }
 
     /// Lets random faults begin again, after all were healed. Returns false if the plan has none.
@@ -523,8 +456,8 @@ impl Faults {
         self.at_points.get(&id).map(|point| point.place(disruption.kind(), &targets)).unwrap_or(targets)
     }
 
-    fn retry(&mut self, now: Time, kind: FaultKind, record: &Record) {
-        if record.coverage.get(&kind).is_some_and(|fault| fault.took_effect == 0) {
+    fn retry(&mut self, now: Time, kind: FaultKind) {
+        if self.log.coverage.get(&kind).is_some_and(|fault| fault.took_effect == 0) {
             self.scheduler.observe(now, Observation::NoEffect(kind));
         }
     }

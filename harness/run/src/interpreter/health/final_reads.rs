@@ -77,7 +77,7 @@ pub(crate) fn read_all(
     let mut done = 0;
     let mut last_done = start;
     let mut rested = Time::ZERO;
-    let fast_steps = MIN_FAST_STEPS + STEPS_PER_OPERATION * run.record().totals.ops * passes as u64;
+    let fast_steps = MIN_FAST_STEPS + STEPS_PER_OPERATION * run.invocations() * passes as u64;
     let mut steps = BTreeMap::<NodeId, u64>::new();
     loop {
         let now = run.now();
@@ -89,7 +89,7 @@ pub(crate) fn read_all(
         }
         let due = send_due_reads(run, &mut readers, &throttles)?;
         let is_over = due.is_none() && run.is_idle() || idle >= timeout * (MAX_FINAL_READ_TIMEOUTS + 1);
-        if is_over || !run.record().crashed.is_empty() {
+        if is_over || !run.crashed().is_empty() {
             break;
         }
         let Some(completed) = run.next_completion(due.unwrap_or(Time::MAX))? else { continue };
@@ -152,7 +152,7 @@ pub(crate) fn read_all(
             Failure::liveness("unreadable", waited, &text).shown_by(op).with_samples(reader.timeline);
         return Err(of_operation(failure, run, &reader.left[0]).into());
     }
-    if missing > 0 && run.record().crashed.is_empty() {
+    if missing > 0 && run.crashed().is_empty() {
         run.incident(Incident::FinalReadsTimedOut { missing, total: done + missing });
     }
     if missing > 0 {

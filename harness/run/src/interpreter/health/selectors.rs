@@ -151,7 +151,7 @@ pub(crate) fn await_first_match(run: &mut Interpreter<'_>) -> Step {
     let start = run.now();
     let timeout = run.baseline().warm_up_timeout;
     let mut has_warned = false;
-    while !run.record().has_failed {
+    while !run.has_failed() {
         let mut outcome = run.request(serving(run.roles(), &body), body.clone())?;
         clients::decode_values(run.plan(), &mut outcome);
         // Errors and malformed replies need no report here, since the operations of the workload will get

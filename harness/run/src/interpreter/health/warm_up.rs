@@ -38,9 +38,8 @@ pub(crate) fn await_first_write(run: &mut Interpreter<'_>) -> Step {
     let mut pause = MAX_PAUSE / 64;
     let mut last = String::new();
     while !run.baseline().writes.has_any()
-        && (run.baseline().writes.is_tried || run.record().totals.ok < READS)
-        && run.record().checks.is_empty()
-        && !run.record().has_failed
+        && (run.baseline().writes.is_tried || run.successes() < READS)
+        && !run.has_result()
         && !end.has_passed(run.now())
     {
         run.run_clients(timeout, &mut until(|run| !run.is_idle()))?;
@@ -54,10 +53,10 @@ pub(crate) fn await_first_write(run: &mut Interpreter<'_>) -> Step {
             last = evidence(run, &open.invocation, &op);
         }
     }
-    if run.record().totals.ok > 0 || !run.record().checks.is_empty() || run.record().has_failed {
+    if run.successes() > 0 || run.has_result() {
         return super::selectors::await_first_match(run);
     }
-    let tries = counted(run.record().totals.ops, "try", "tries");
+    let tries = counted(run.invocations(), "try", "tries");
     let evidence = last.replace('\n', "\n  ");
     let text = format!(
         "no request succeeded before the first fault, in {tries} over {timeout:?}{}. The last one:{evidence}",
@@ -73,7 +72,7 @@ pub(crate) fn await_first_read(run: &mut Interpreter<'_>) -> Step {
     let workload = run.workload();
     let read = workload.final_reads().first().map(|read| workload.request(read).body);
     let Some(body) = read else { return Ok(()) };
-    while !end.has_passed(run.now()) && run.record().crashed.is_empty() {
+    while !end.has_passed(run.now()) && run.crashed().is_empty() {
         // Reaching the timeout is no error, since a program may answer with an error for a key that it has
         // never stored.
         if matches!(

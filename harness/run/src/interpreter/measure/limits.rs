@@ -3,12 +3,12 @@
 use std::ops::Range;
 use std::time::Duration;
 
-use rashomon_core::{Class, Stalls, Time, World};
+use rashomon_core::{Stalls, Time};
 use rashomon_results::measurement::{Measurement, Metric, Observations, Reading, Recovery};
 use rashomon_verdict::{CheckResult, DeadlineKind, Failure, Incident};
 
 use crate::interpreter::Fallible;
-use crate::interpreter::record::reporter::Reporter;
+use crate::interpreter::record::reporter::{Reporter, RunSoFar};
 
 /// Whether stalls have taken a quarter of any second of this span.
 pub(crate) fn is_starved(stalls: &Stalls, span: Range<Time>) -> bool {
@@ -18,15 +18,14 @@ pub(crate) fn is_starved(stalls: &Stalls, span: Range<Time>) -> bool {
 
 pub(crate) fn check(
     reporter: &mut Reporter<'_>,
-    world: &dyn World,
+    run: &RunSoFar<'_>,
     seen: &Observations,
     measurement: &Measurement,
 ) -> Fallible {
     for (name, metric, limit) in reporter.plan.measure.unwrap_or_default().limits() {
         let Some(reading) = measurement.readings.get(&metric).copied() else {
-            reporter.record.add_check(
+            reporter.add_check(
                 name,
-                Class::Liveness,
                 CheckResult::NoEvidence(format!("the run had no {} to measure", metric.label())),
             );
             continue;
@@ -42,20 +41,21 @@ pub(crate) fn check(
             let text = format!("{found}, above the limit of {allowed}");
             let deadline =
                 DeadlineKind::Limit { measured: Duration::from_secs_f64(reading.value / 1e3), limit };
-            let period = reporter.clock.active(seen.start..world.now());
-            reporter.halted(world, name, Failure::late("limit-exceeded", deadline, period, &text).into())?;
+            let period = reporter.clock.active(seen.start..run.world.now());
+            reporter.halted(run, name, Failure::late("limit-exceeded", deadline, period, &text).into())?;
         } else if measurement.starved {
-            reporter.incident(world.now(), Incident::StarvedMeasurement { limit: name.to_owned(), found });
+            reporter
+                .incident(run.world.now(), Incident::StarvedMeasurement { limit: name.to_owned(), found });
         } else if !reading.lower_bound {
-            reporter.conclude(world, name, Ok(format!("{found}, within the limit of {allowed}")))?;
+            reporter.conclude(run, name, Ok(format!("{found}, within the limit of {allowed}")))?;
         } else if metric == Metric::Recovery && seen.recoveries.iter().all(is_in_time) {
             reporter.conclude(
-                world,
+                run,
                 name,
                 Ok(format!("service returned within {allowed} of each fault, despite later ones")),
             )?;
         } else {
-            reporter.record.add_check(name, Class::Liveness, CheckResult::NoEvidence(format!(
+            reporter.add_check(name, CheckResult::NoEvidence(format!(
                 "{found} may be above the limit of {allowed}: the next fault or the end of the run came first. \
                  Try a longer --nemesis-interval or --time-limit"
             )));

@@ -38,6 +38,8 @@ pub const STEADY_MARGIN: Duration = Duration::from_millis(250);
 pub(super) struct Instruments<'a> {
     /// `None` before and after the measurement.
     pub(super) meter: Option<Meter>,
+    /// `None` until the measurement has ended.
+    pub(super) result: Option<Measurement>,
     /// Collects the figures of the state views.
     views: StateRecorder,
     /// Takes the place of the world while that is busy with a fault.
@@ -46,7 +48,7 @@ pub(super) struct Instruments<'a> {
 
 impl<'a> Instruments<'a> {
     pub(super) fn new(plan: &Plan, nodes: &[NodeId], stand_in: Option<&'a mut dyn World>) -> Instruments<'a> {
-        Instruments { meter: None, views: StateRecorder::measuring(plan, nodes), stand_in }
+        Instruments { meter: None, result: None, views: StateRecorder::measuring(plan, nodes), stand_in }
     }
 
     pub(super) fn is_running(&self) -> bool {
@@ -81,10 +83,11 @@ impl<'a> Instruments<'a> {
         }
     }
 
-    /// Adds the figures of the state views to the measurement of a run that ends `now`.
+    /// Records the measurement of a run that ends `now`, with the figures of the state views.
     pub(super) fn finish(self, now: Time, record: &mut Record) {
-        if let Some(measurement) = &mut record.measurement {
+        if let Some(mut measurement) = self.result {
             self.views.figures(now).iter().for_each(|figures| measurement.add(figures));
+            record.measurement = Some(Box::new(measurement));
         }
     }
 

@@ -4,6 +4,7 @@
 use std::collections::BTreeMap;
 
 use rashomon_core::{AllowedBehaviour, AnyProbe, Invariant, NodeId, Time, Violation};
+use rashomon_results::SeenBehaviour;
 use rashomon_sim::panics;
 use rashomon_verdict::Record;
 
@@ -12,6 +13,12 @@ pub(crate) struct Invariants {
     required: Vec<Invariant<AnyProbe>>,
     /// Allowed behaviour that looks like a bug, each with the invariant that it violates.
     allowed_behaviours: Vec<(&'static str, Invariant<AnyProbe>)>,
+    /// The allowed behaviours that probes have shown, each with its first reason.
+    seen: Vec<SeenBehaviour>,
+    /// The number of probes so far.
+    probes: u64,
+    /// The number of node states that were checked for a recovery.
+    states: u64,
 }
 
 impl Invariants {
@@ -21,22 +28,34 @@ impl Invariants {
     ) -> Invariants {
         let allowed_behaviours =
             allowed_behaviours.iter().map(|behaviour| (behaviour.name, (behaviour.violates)())).collect();
-        Invariants { required, allowed_behaviours }
+        Invariants { required, allowed_behaviours, ..Invariants::default() }
+    }
+
+    /// Checks nothing from now on.
+    pub(crate) fn stop(&mut self) {
+        self.required.clear();
+        self.allowed_behaviours.clear();
+    }
+
+    pub(crate) fn finish(self, record: &mut Record) {
+        record.allowed_behaviours = self.seen;
+        record.probes = self.probes;
+        record.states = self.states;
     }
 
     /// Checks a probe against all invariants. Records the allowed behaviours that it shows, and returns the
     /// real violations.
-    pub(crate) fn observe(
-        &mut self,
-        at: Time,
-        node: NodeId,
-        probe: &AnyProbe,
-        record: &mut Record,
-    ) -> Vec<Violation> {
-        record.probes += 1;
+    pub(crate) fn observe(&mut self, at: Time, node: NodeId, probe: &AnyProbe) -> Vec<Violation> {
+        self.probes += 1;
         for (behaviour, invariant) in &mut self.allowed_behaviours {
-            if let Err(broken) = invariant.observe(at, node, probe) {
-                record.add_behaviour(behaviour, broken.because);
+            let Err(broken) = invariant.observe(at, node, probe) else { continue };
+            match self.seen.iter_mut().find(|seen| seen.behaviour == *behaviour) {
+                Some(seen) => seen.times += 1,
+                None => self.seen.push(SeenBehaviour {
+                    behaviour: (*behaviour).to_owned(),
+                    because: broken.because,
+                    times: 1,
+                }),
             }
         }
         self.required
@@ -56,6 +75,7 @@ impl Invariants {
         pending: &mut Vec<usize>,
         status: &BTreeMap<NodeId, AnyProbe>,
     ) -> Vec<Violation> {
+        self.states += status.len() as u64;
         let status = status.iter().map(|(node, probe)| (*node, probe)).collect();
         let mut violations = Vec::new();
         pending.retain(|position| {

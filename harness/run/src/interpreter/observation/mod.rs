@@ -16,12 +16,12 @@ use rashomon_core::{AnyProbe, Instrumentation, Invariant, Kind, NodeId, Serves, 
 use rashomon_nemesis::{Observation, Reached};
 use rashomon_plan::Plan;
 use rashomon_results::{Note, NoteKind, counted};
+use rashomon_verdict::Record;
 use rashomon_workloads::Workload;
 
 use super::clients::pool::ClientPool;
 use super::clients::{Completed, mean_interval};
 use super::faults::Faults;
-use super::record::reporter::Reporter;
 use events::SeenEvents;
 use groups::Inferences;
 use invariants::Invariants;
@@ -168,8 +168,7 @@ impl SystemView {
 
     /// Adds notes that say how the leader was identified, and how many failovers and restarts the faults have
     /// caused.
-    pub(super) fn report(&self, faults: &Faults, reporter: &mut Reporter<'_>) {
-        let Reporter { plan, record, observer, .. } = reporter;
+    pub(super) fn report(&self, plan: &Plan, faults: &Faults, has_violation: bool, record: &mut Record) {
         let restarts = faults.restarts;
         record.totals.restarts = self.counts_restarts.then_some(restarts);
         let evidence = self.inference.as_ref().and_then(Inferences::evidence);
@@ -213,7 +212,7 @@ impl SystemView {
         missed.extend(
             learned.missed().map(|(kind, time)| format!("a reaction to {kind} within {}", seconds(time))),
         );
-        if !missed.is_empty() && !observer.has_violation() {
+        if !missed.is_empty() && !has_violation {
             record.notes.push(Note::new(NoteKind::NotReached, format!("not reached: {}", missed.join(", "))));
         }
     }

@@ -4,8 +4,11 @@ pub(super) mod failure;
 pub(super) mod reporter;
 pub(super) mod state;
 
-use rashomon_core::{AnyProbe, NodeId, Op, ProbeKind, Time, TraceEvent};
-use rashomon_results::{HistoryWriter, RecoveryWriter, RunFolder, ScheduleEntry, ScheduleWriter, StoreError};
+use rashomon_core::{AnyProbe, Kind, NodeId, Op, ProbeKind, Process, Time, TraceEvent};
+use rashomon_results::{
+    ErrorTally, HistoryWriter, RecoveryWriter, RunFolder, ScheduleEntry, ScheduleWriter, StoreError, Totals,
+};
+use rashomon_verdict::Record;
 use rashomon_verdict::recovery::RecoveryFacts;
 
 use super::TICK;
@@ -35,16 +38,25 @@ pub trait Sink {
     fn flush(&mut self) -> Result<(), StoreError>;
 }
 
-/// Numbers the events of the history, and flushes them regularly.
+/// Numbers and counts the events of the history, and flushes them regularly.
 pub(super) struct HistoryLog<'a> {
     sink: &'a mut dyn Sink,
     next_index: u64,
     last_flush: Time,
+    /// Only the figures that follow from the events of clients.
+    totals: Totals,
+    errors: ErrorTally,
 }
 
 impl<'a> HistoryLog<'a> {
     pub(super) fn new(sink: &'a mut dyn Sink) -> HistoryLog<'a> {
-        HistoryLog { sink, next_index: 0, last_flush: Time::ZERO }
+        HistoryLog {
+            sink,
+            next_index: 0,
+            last_flush: Time::ZERO,
+            totals: Totals::default(),
+            errors: ErrorTally::default(),
+        }
     }
 
     pub(super) fn sink(&mut self) -> &mut dyn Sink {
@@ -58,7 +70,45 @@ impl<'a> HistoryLog<'a> {
     pub(super) fn append(&mut self, op: &mut Op) -> Result<(), StoreError> {
         op.index = self.next_index;
         self.next_index += 1;
-        self.sink.op(op)
+        self.sink.op(op)?;
+        if op.process != Process::Nemesis {
+            self.count(op);
+        }
+        Ok(())
+    }
+
+    fn count(&mut self, op: &Op) {
+        let totals = &mut self.totals;
+        totals.duration = op.time;
+        match op.kind {
+            Kind::Invoke => totals.ops += 1,
+            Kind::Ok => {
+                totals.ok += 1;
+                totals.first_ok.get_or_insert(op.time);
+            }
+            Kind::Fail => totals.fail += 1,
+            Kind::Info => totals.info += 1,
+        }
+        self.errors.add(op);
+    }
+
+    /// The number of operations that clients have invoked.
+    pub(super) fn invocations(&self) -> u64 {
+        self.totals.ops
+    }
+
+    /// The number of operations that have succeeded.
+    pub(super) fn successes(&self) -> u64 {
+        self.totals.ok
+    }
+
+    pub(super) fn first_success(&self) -> Option<Time> {
+        self.totals.first_ok
+    }
+
+    /// Begins the record of a run that has ended.
+    pub(super) fn into_record(self) -> Record {
+        Record { totals: self.totals, errors: self.errors, ..Record::default() }
     }
 
     /// Flushes once for each [`TICK`]. Returns whether it did.

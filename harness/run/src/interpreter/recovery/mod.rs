@@ -22,6 +22,7 @@ mod check;
 mod backlog;
 mod interrupted;
 mod stale;
+mod log;
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -40,6 +41,7 @@ use backlog::BacklogReader;
 use check::Check;
 pub(super) use check::{CheckStep, Pausing, Verify};
 use interrupted::InterruptedWrites;
+use log::RecoveryLog;
 use stale::StaleReads;
 use timeline::OpenTimeline;
 pub(super) use timeline::{EndedTimeline, LastError, Requests};
@@ -83,6 +85,7 @@ pub(super) struct Recovery<'a> {
     recycling: BTreeSet<NodeId>,
     /// The client for the requests that a check sends itself.
     thread: Option<usize>,
+    pub(super) log: RecoveryLog,
 }
 
 /// Why a run follows the recovery from each of its faults.
@@ -156,6 +159,7 @@ impl<'a> Recovery<'a> {
             stale: StaleReads::new(plan.system.settle, Time::ZERO, clock.clone()),
             recycling: BTreeSet::new(),
             thread: None,
+            log: RecoveryLog::default(),
             clock,
         }
     }

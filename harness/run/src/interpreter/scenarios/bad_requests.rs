@@ -32,7 +32,7 @@ pub(super) fn run(run: &mut Interpreter<'_>, last_requests: &BTreeMap<String, Bo
             if rng.random_ratio(1, 5) { run.nodes().to_vec() } else { serving(run.roles(), &body) };
         nodes.shuffle(rng);
         run.request(nodes, body.clone())?;
-        if !run.record().crashed.is_empty() {
+        if !run.crashed().is_empty() {
             let text = format!(
                 "a node crashed after a bad request\nrequest: {:.200}",
                 Value::Object(body).to_string()

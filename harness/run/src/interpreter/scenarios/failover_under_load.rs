@@ -26,7 +26,7 @@ const WARM_UP: Duration = Duration::from_secs(1);
 pub(super) fn run(run: &mut Interpreter<'_>, rng: &mut Rng) -> Step {
     for round in 0..ROUNDS {
         await_repair(run)?;
-        if !run.record().violations.is_empty() {
+        if run.has_broken_invariant() {
             return Err(Halt::Reported);
         }
         let killed = kill_one_by_one(run, rng)?;

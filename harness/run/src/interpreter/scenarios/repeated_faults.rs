@@ -29,7 +29,7 @@ pub(super) fn run(run: &mut Interpreter<'_>, has_invariants: bool, rng: &mut Rng
             run.drain(&mut ())?;
             run.heal_all()
         };
-        if round == ROUNDS || !run.record().violations.is_empty() || !run.with_nemesis(None, faults)? {
+        if round == ROUNDS || run.has_broken_invariant() || !run.with_nemesis(None, faults)? {
             break;
         }
     }
@@ -42,7 +42,7 @@ fn expect_recovery(run: &mut Interpreter<'_>, has_invariants: bool) -> Step {
         return await_service(run, &after(&[]));
     }
     check_recovery(run, run.plan().system.settle, &[])?;
-    if run.record().violations.is_empty() {
+    if !run.has_broken_invariant() {
         // Some invariants hold by chance at first, for example while there is no leader.
         run.wait(SECOND_LOOK)?;
         check_recovery(run, Duration::ZERO, &[])?;

@@ -10,7 +10,7 @@ use std::ops::Range;
 
 use rashomon_core::{
     ActiveClock, FabricKind, FaultId, FaultKind, JobsDone, Link, NodeId, ProcessExit, ReasonKind, Roles,
-    Serves, TestCommand, Time,
+    Serves, Stalls, TestCommand, Time,
 };
 use rashomon_plan::{ExternalProgram, Plan};
 use rashomon_results::services::Observed;
@@ -161,17 +161,17 @@ impl<'a> Services<'a> {
     ///
     /// Only the test of a Compose file alone gives up services. A user's own tests and workloads may show
     /// damage later, although they do not notice the outage.
-    pub(super) fn given_up(&self, record: &Record) -> BTreeSet<String> {
+    pub(super) fn given_up(&self, faults: &[InjectedFault], stalls: &Stalls) -> BTreeSet<String> {
         if self.new_command().is_none() {
             return BTreeSet::new();
         }
         let was_down = |service: &str| {
-            record.faults.iter().any(|fault| {
+            faults.iter().any(|fault| {
                 fault.kind.ends_process()
                     && fault.services == [service]
                     && self.roles.nodes(service).iter().all(|node| fault.nodes.contains(node))
                     && fault.until < Time::MAX
-                    && !starvation::has_long_stall(&record.stalls, fault.from..fault.until)
+                    && !starvation::has_long_stall(stalls, fault.from..fault.until)
             })
         };
         let unobserved = self.names.iter().filter(|name| self.observer_of(name) == Observed::No);
@@ -183,8 +183,8 @@ impl<'a> Services<'a> {
     }
 
     /// Says which lines would make the test reach the services that it has given up.
-    fn advice(&self, record: &Record) -> Option<Note> {
-        let names: Vec<String> = self.given_up(record).into_iter().collect();
+    fn advice(&self, faults: &[InjectedFault], stalls: &Stalls) -> Option<Note> {
+        let names: Vec<String> = self.given_up(faults, stalls).into_iter().collect();
         let command = self.new_command().filter(|_| !names.is_empty())?;
         let text = format!(
             "further trials of {} were left out, since no request noticed the kill. To get them, run \
@@ -262,7 +262,7 @@ impl<'a> Services<'a> {
     /// Records the observations of a run that ends `now`.
     pub(super) fn finish(self, now: Time, record: &mut Record) {
         record.observed = self.observed();
-        record.notes.extend(self.advice(record));
+        record.notes.extend(self.advice(&record.faults, &record.stalls));
         record.outages = self.outages.unwrap_or_default().finish(now);
     }
 }

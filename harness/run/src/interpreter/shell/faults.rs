@@ -102,7 +102,7 @@ impl Shell {
             let active = run.active_faults();
             let ready = run.world().ready().len();
             let expected = if active.is_empty() {
-                run.nodes().len() - run.record().crashed.len()
+                run.nodes().len() - run.crashed().len()
             } else {
                 run.world().running().len()
             };
@@ -130,7 +130,7 @@ pub(super) fn status(
     for (role, nodes) in run.roles().iter() {
         for node in nodes {
             let process = match node {
-                _ if run.record().crashed.contains(node) => "crashed",
+                _ if run.crashed().contains(node) => "crashed",
                 _ if leader == Some(*node) => "running, leader",
                 _ if ready.contains(node) => "running",
                 _ if running.contains(node) => "starting",

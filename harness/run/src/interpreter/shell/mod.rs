@@ -162,7 +162,7 @@ impl Shell {
 
     /// Handles the next event. Returns the result of the `awaited` thread, and prints that of any other.
     fn poll(&mut self, run: &mut Interpreter<'_>, awaited: Option<usize>) -> Step<Option<RequestResult>> {
-        if run.record().crashed.len() == run.nodes().len() {
+        if run.crashed().len() == run.nodes().len() {
             return Err(Halt::Ended(Ended::Crashed));
         }
         let completed = run.next_completion(run.now() + POLL)?;

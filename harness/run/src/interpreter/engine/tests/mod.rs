@@ -278,14 +278,14 @@ fn clients_go_on_as_before_after_a_health_check() {
         Interpreter::new(&mut world, &mut workload, &plan, sink, observer, &interrupted, Options::default());
     run.clients.use_planned_rate();
     for _ in 0..2 {
-        let before = run.record().totals.ok;
+        let before = run.successes();
         assert!(run.run_clients(MS * 1000, &mut ()).is_ok() && run.drain(&mut ()).is_ok());
-        assert!((150..250).contains(&(run.record().totals.ok - before)));
+        assert!((150..250).contains(&(run.successes() - before)));
         let reads = health::final_reads(&mut run, &[]);
         let summary = health::check(&mut run, reads, Some(&Load::default()), |_| Ok(())).ok();
         assert!(summary.unwrap().ends_with("and a new write"));
     }
-    let recorded = run.record().totals.ok;
+    let recorded = run.successes();
     drop(run);
     assert_eq!(recorded, world.calls.len() as u64, "every request is in the history");
 }
