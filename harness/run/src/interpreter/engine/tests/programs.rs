@@ -233,13 +233,17 @@ fn a_replica_may_be_late_after_its_start_but_must_not_stay_behind() {
 
 #[test]
 fn a_few_stale_answers_without_a_fault_are_not_valid() {
-    let mut fetches = 0;
-    let verdict = run_program("records", &NO_FAULTS.replace("8s", "20s"), move |_, _, call| {
-        fetches += u32::from(call.read_only);
-        let is_missing = call.read_only && fetches % 50 == 0;
-        (MS, if is_missing { reply(call, "value", Value::Null) } else { serve_record(call) })
-    });
-    assert_verdict(&verdict, Status::Unknown, "lacked a write that had been visible");
+    let with_one_in = |count| {
+        let mut fetches = 0;
+        run_program("records", &NO_FAULTS.replace("8s", "20s"), move |_, _, call| {
+            fetches += u32::from(call.read_only);
+            let is_missing = call.read_only && fetches % count == 0;
+            (MS, if is_missing { reply(call, "value", Value::Null) } else { serve_record(call) })
+        })
+    };
+    assert_verdict(&with_one_in(50), Status::Invalid, "stale-answers");
+    // These are so rare that the repeated reads of a check are all fresh.
+    assert_verdict(&with_one_in(100), Status::Unknown, "lacked a write that had been visible");
 }
 
 #[test]
