@@ -8,6 +8,8 @@ mod order;
 mod preempt;
 mod silence;
 #[cfg(test)]
+pub(crate) mod fixtures;
+#[cfg(test)]
 mod tests;
 
 use std::collections::{BTreeMap, BTreeSet};

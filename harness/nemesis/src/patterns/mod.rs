@@ -2,6 +2,8 @@
 
 mod rare;
 mod storm;
+#[cfg(test)]
+mod tests;
 
 use std::time::Duration;
 

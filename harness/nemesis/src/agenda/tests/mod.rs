@@ -1,7 +1,72 @@
-use rashomon_core::FaultKind::{Clock, Kill, Membership, Partition, Pause, PowerOff, RollingUpgrade};
-use rashomon_core::{NodeId, RoleInfo, Seed};
+mod order;
+mod rounds;
+mod silence;
+mod time;
 
+use rashomon_core::FaultKind::{
+    Blackhole, Clock, Kill, Loss, Membership, Partition, Pause, PowerOff, Preempt, Reset, Restart,
+    RollingUpgrade, Stall,
+};
+use rashomon_core::{NodeId, Point, RoleInfo, Seed};
+
+use super::fixtures::*;
 use super::*;
+
+/// One run, in which a test says when each trial begins.
+struct Run {
+    agenda: Agenda,
+    system: System,
+    crashes: CrashSearch,
+    rng: Rng,
+}
+
+impl Run {
+    /// A run with a time limit of 300 s.
+    fn new(plan: &Random, system: System) -> Run {
+        Run::with_limit(plan, system, 300, Seed(1).rng())
+    }
+
+    fn with_limit(plan: &Random, system: System, seconds: u64, mut rng: Rng) -> Run {
+        let mut agenda = Agenda::new(plan, plan.adaptive().unwrap(), &system.roles, secs(seconds), &mut rng);
+        agenda.observe_calls(&system.calls);
+        Run { agenda, system, crashes: crash_search(plan, &[]), rng }
+    }
+
+    fn seeing(mut self, points: &[Point]) -> Run {
+        see(&mut self.crashes, points);
+        self
+    }
+
+    fn prepare(&mut self, second: u64) -> Option<Prepared> {
+        self.agenda.next(at(second), &self.system.cluster(), &self.crashes, &mut self.rng)
+    }
+
+    /// The name of the trial that begins at this time, or `end`.
+    fn next(&mut self, second: u64) -> String {
+        self.prepare(second).map_or("end".into(), |next| next.trial.to_string())
+    }
+
+    /// The names of the next trials, if they take no time.
+    fn take(&mut self, count: usize) -> Vec<String> {
+        (0..count).map(|_| self.next(0)).collect()
+    }
+
+    /// Runs the required trials in no time.
+    fn skip_required(mut self) -> Run {
+        self.take(self.agenda.queue.len());
+        self
+    }
+}
+
+fn tries(names: &[&str]) -> BTreeMap<String, u32> {
+    names.iter().map(|name| ((*name).to_owned(), 1)).collect()
+}
+
+/// The plan of a run whose search has had these trials once.
+fn after(names: &[&str], mut plan: Random) -> Random {
+    plan.learned.trials = tries(names);
+    plan
+}
 
 /// The runs of a test or a search, in which a short trial takes three seconds.
 struct Runs {
@@ -99,7 +164,7 @@ fn a_long_trial_is_left_out_if_it_does_not_fit() {
 fn a_budget_drops_unusual_kinds_before_the_trials_of_services_and_the_last_round() {
     let mut search = Runs::of_services(true);
     search.plan.kinds.extend(FaultKind::builtin().filter(|kind| kind.changes_messages()));
-    search.plan.kinds.push(FaultKind::Blackhole);
+    search.plan.kinds.push(Blackhole);
     search.budget_end = Duration::from_secs(50).into();
     let names = search.run(300);
     assert_eq!(count(&names, "pause"), 2, "{names:?}");
@@ -228,7 +293,7 @@ fn a_follower_misses_more_writes_until_it_gets_a_snapshot() {
 #[test]
 fn a_search_holds_threads_before_its_queue_is_empty() {
     let mut search = Runs::of_services(true);
-    search.plan.kinds.push(FaultKind::Preempt);
+    search.plan.kinds.push(Preempt);
     let names = search.run(300);
     assert_eq!(names[3..6], ["quiet minute", "preempt", "kill worker"], "{names:?}");
 }

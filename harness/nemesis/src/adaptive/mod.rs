@@ -171,3 +171,6 @@ impl Strategy for AdaptiveNemesis {
         Some(&mut self.executor.crashes)
     }
 }
+
+#[cfg(test)]
+mod tests;
