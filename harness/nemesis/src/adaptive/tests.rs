@@ -209,7 +209,7 @@ fn only_a_long_absence_of_a_follower_needs_many_writes() {
     let needs = trials[..4].iter().map(|passed| (passed.trial.name.as_str(), passed.needs_many_writes));
     let catch_up = "crash during catch-up";
     assert_eq!(
-        Vec::from_iter(needs),
+        needs.collect::<Vec<_>>(),
         [("kill", false), ("storm", false), (catch_up, false), (catch_up, true)]
     );
 }
@@ -222,7 +222,7 @@ fn the_report_has_the_trials_the_missed_points_and_the_rare_points_of_this_run()
     let mut run = Run { points: vec![file("never")], ..Run::new(plan.clone(), System::peers(1), 30) };
     run.trials();
     let learned = run.scheduler.trial_report().reached.learned;
-    assert_eq!(Vec::from_iter(learned.trials.keys()), ["crash points", "kill", "kill all"]);
+    assert_eq!(learned.trials.keys().collect::<Vec<_>>(), ["crash points", "kill", "kill all"]);
     assert_eq!(learned.trials["kill"], 1);
     assert!(learned.points.iter().any(|(point, tries)| *point == file("never") && tries.misses > 0));
     assert_eq!(learned.rare_points, plan.learned.rare_points);
@@ -234,7 +234,8 @@ fn a_crash_during_the_first_start_has_an_id_that_no_trial_uses() {
     let id = run.scheduler.take_id();
     run.trial();
     assert!((0..100).any(|_| !run.tick().is_empty()));
-    assert_eq!((id, Vec::from_iter(run.active.into_keys())), (FaultId(0), vec![FaultId(2)]));
+    assert_eq!(id, FaultId(0));
+    assert!(run.active.keys().eq(&[FaultId(2)]), "the first trial has used id 1");
 }
 
 #[test]

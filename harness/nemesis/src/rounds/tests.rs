@@ -136,7 +136,7 @@ fn a_fault_skips_at_most_five_messages_half_a_second_of_them_or_one_for_each_ear
         let round = round(Reset, &search);
         let skips =
             outcomes(|rng| round.choose(at(0), &search, roles, rng).unwrap().breakpoint.points[0].skip());
-        assert_eq!(skips, Vec::from_iter(0..=most));
+        assert_eq!(skips, (0..=most).collect::<Vec<_>>());
     }
 }
 
@@ -146,7 +146,9 @@ fn a_round_ends_after_three_misses_or_after_one_if_it_has_restarted_a_node() {
     for (misses, name) in (0..).zip(["a", "b", "c", "d"]) {
         let points = [reply(name), recovery_call("worker", name)];
         see(&mut search, &points);
-        points.iter().for_each(|point| search.known.record(point, Tries { misses, ..Tries::default() }));
+        for point in &points {
+            search.known.record(point, Tries { misses, ..Tries::default() });
+        }
     }
     let misses = |mut round: Round| {
         (0..9).map_while(|_| choose(&round, &search, 0).map(|attempt| round.miss(&attempt))).count()
@@ -192,7 +194,8 @@ fn a_restart_kills_one_caller_and_resets_only_the_calls_of_that_node() {
 fn a_call_that_rounds_mostly_miss_is_awaited_after_a_restart_unless_the_recovery_is_known_to_make_it() {
     let [late, early] = [reply("load"), recovery_call("worker", "load")];
     let mut search = seeing(&[reply("load")]);
-    let points = |search: &CrashSearch| restart(search).map(|round| Vec::from_iter(round.turns.into_keys()));
+    let points =
+        |search: &CrashSearch| restart(search).map(|round| round.turns.into_keys().collect::<Vec<_>>());
     search.known.record(&late, Tries { misses: 1, ..resets(1) });
     assert_eq!(points(&search), None);
     search.known.record(&late, Tries::MISS);

@@ -13,10 +13,9 @@ impl Run {
         self.agenda.round(kind, at(second), &self.system.roles, &self.crashes, &mut self.rng).unwrap()
     }
 
-    /// For how many seconds a round goes on if its point is new, and if the point has had many faults.
+    /// For how many seconds a round goes on if its points are new, and if they have had many faults.
     fn round_lengths(mut self, kind: FaultKind, caller: &str, start: u64) -> [usize; 2] {
-        see(&mut self.crashes, &[reply(caller)]);
-        see(&mut self.crashes, &[message(caller, "request", "log")]);
+        see(&mut self.crashes, &[reply(caller), message(caller, "request", "log")]);
         let round = self.round(kind, start);
         [0, 99].map(|faults| {
             for point in self.crashes.messages.keys() {

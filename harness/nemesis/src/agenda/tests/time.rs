@@ -8,7 +8,9 @@ fn each_kind_without_a_trial_has_time_reserved_for_one_with_a_typical_recovery_c
     let deadlines = |limit, budget, checks: &[u64]| {
         let mut run = Run::with_limit(&test(&[Kill, Pause, Clock]), System::peers(3), limit, Seed(1).rng());
         run.agenda.set_deadline(at(budget), false);
-        checks.iter().for_each(|took| run.agenda.observe_recovery_check(secs(*took)));
+        for took in checks {
+            run.agenda.observe_recovery_check(secs(*took));
+        }
         let Deadlines { hurry_at, shortest_wait, last_repair, .. } = run.agenda.deadlines();
         format!("hurry at {}, wait {shortest_wait:.1?}, repair by {last_repair}", hurry_at.unwrap())
     };
