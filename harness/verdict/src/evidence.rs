@@ -148,3 +148,116 @@ impl Evidence for RunEvidence<'_> {
         if self.run.facts.record.lacks_final_reads { provisional::firm_part(verdict) } else { verdict }
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use rashomon_core::{Class, RoleInfo};
+    use rashomon_results::{Ended, Totals};
+    use tempfile::TempDir;
+
+    use super::*;
+    use crate::{Commands, Failure};
+
+    const N1: NodeId = NodeId(1);
+    const N2: NodeId = NodeId(2);
+
+    fn time(seconds: u64) -> Time {
+        Duration::from_secs(seconds).into()
+    }
+
+    /// A run with an empty history, and its folder.
+    struct Stored {
+        run: CheckedRun,
+        folder: RunFolder,
+        _out: TempDir,
+    }
+
+    impl Stored {
+        fn new() -> Stored {
+            let out = tempfile::tempdir().unwrap();
+            let run = CheckedRun::in_memory(Facts::default(), History::default(), &[], Limits::default());
+            Stored { run, folder: RunFolder::create(out.path(), "run").unwrap(), _out: out }
+        }
+
+        /// Writes the log of a node, from pairs of a second and a line.
+        fn log(&self, node: NodeId, lines: &[(u64, &str)]) {
+            let lines: Vec<_> =
+                lines.iter().map(|(second, line)| (time(*second), (*line).to_owned())).collect();
+            self.folder.write_node_log(node, &lines).unwrap();
+        }
+
+        fn evidence(&self) -> RunEvidence<'_> {
+            RunEvidence { folder: &self.folder, run: &self.run, cache: RefCell::default() }
+        }
+    }
+
+    #[test]
+    fn only_lines_of_the_node_in_the_span_count() {
+        let stored = Stored::new();
+        stored.log(N1, &[(1, "one"), (2, "two"), (3, "three"), (4, "four")]);
+        let evidence = stored.evidence();
+        let has = |node, word| evidence.has_line(node, &Regex::new(word).unwrap(), time(2)..=time(3));
+        assert_eq!(["one", "two", "three", "four"].map(|word| has(N1, word)), [false, true, true, false]);
+        assert!(!has(N2, "two"));
+        assert_eq!(evidence.last_lines(N1, time(2)..=time(3)), ["two", "three"]);
+        let mut times = Vec::new();
+        evidence.for_each_line(N1, &mut |at, _| times.push(at));
+        assert_eq!(times, [1, 2, 3, 4].map(time));
+    }
+
+    #[test]
+    fn the_fatal_lines_are_all_that_the_run_has_counted_or_none() {
+        let mut stored = Stored::new();
+        stored.log(N1, &[(1, "fine"), (2, "FATAL")]);
+        let mut lines = |node, count: usize| {
+            stored.run.facts.record.fatal_logs.insert(node, ("FATAL".to_owned(), count as u64));
+            if node == N2 {
+                stored.log(N2, &vec![(3, "FATAL"); count]);
+            }
+            stored.evidence().fatal_lines()
+        };
+        assert_eq!(lines(N1, 2), None);
+        assert_eq!(lines(N1, 1), Some(vec![(N1, time(2), "FATAL".to_owned())]));
+        assert_eq!(lines(N2, MAX_MATCHED - 1).map(|lines| lines.len()), Some(MAX_MATCHED));
+        assert_eq!(lines(N2, MAX_MATCHED), None);
+    }
+
+    /// A model whose summary is its time limit.
+    struct Model;
+
+    impl Commands for Model {
+        fn verdicts(&self, _: &History, _: Limits) -> Vec<Verdict> {
+            Vec::new()
+        }
+
+        fn model_verdict(&self, _: &History, limits: Limits) -> Option<Verdict> {
+            Some(Verdict::valid(MODEL, format!("{:?}", limits.time)))
+        }
+    }
+
+    #[test]
+    fn all_repeated_checks_share_one_time_limit() {
+        let mut stored = Stored::new();
+        stored.run.commands = Some(Box::new(Model));
+        let summary = |spent| {
+            let evidence = stored.evidence();
+            evidence.cache.borrow_mut().spent = Duration::from_secs(spent);
+            evidence.check(MODEL, &History::default()).summary
+        };
+        assert_eq!([summary(40), summary(61)], ["20s", "the time for checking the history again ran out"]);
+    }
+
+    #[test]
+    fn the_first_start_does_not_end_in_a_run_that_has_tested_nothing() {
+        let symptom = |tested| {
+            let mut stored = Stored::new();
+            stored.run.facts.record.totals.tested = time(tested);
+            let failure = Failure::new(Class::Crash, "failure", "").anomaly;
+            let rows = vec![Verdict::invalid("nodes", "", vec![failure])];
+            let verdict = RunVerdict::new(rows, vec![], vec![], Totals::default(), Ended::TimeLimit);
+            let roles = Roles::assign(&[RoleInfo::new("db", "")], &[N1]).unwrap();
+            with_findings(verdict, &stored.run, &stored.folder, &roles, None).findings.remove(0).symptom
+        };
+        assert_eq!([symptom(0), symptom(1)], ["failure in the first start", "failure"]);
+    }
+}

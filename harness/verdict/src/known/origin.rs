@@ -108,6 +108,9 @@ mod tests {
                 "kv.Log.open",
             ),
             ("Bad\n    at JSON.parse (<anonymous>)\n    at load (/a/kv.js:1:2)".into(), "load"),
+            ("goroutine 7 [sleep]:\nmain.idle()\n\ngoroutine 1 [running]:\nmain.run()".into(), "main.run"),
+            ("#\n# Problematic frame:\n# C  [libkv.so+0x4f]  open+0x12\n#".into(), "open"),
+            ("#\n# Problematic frame:\n# J 7 c2 kv.Log.read(J)I (9 bytes) [0x1+0x2]".into(), "kv.Log.read"),
         ] {
             let lines: Vec<String> = log.lines().map(str::to_owned).collect();
             assert_eq!(find(&lines).map(|origin| origin.frame).as_deref(), Some(frame));

@@ -113,7 +113,8 @@ impl Triage<'_> {
             let [from, to, open_at] = [link.from, link.to, *open_at].map(|node| self.names.of(node));
             let since = since.as_secs_f64();
             sentences.push(format!(
-                ". The connection {from} -> {to}:{port} fell silent after `{cause}` at {since:.1} s, and {open_at} keeps it open"
+                ". The connection {from} -> {to}:{port} fell silent after `{cause}` at {since:.1} s, and \
+                 {open_at} keeps it open"
             ));
             if *is_repeating {
                 tcp = ". TCP repeats lost data for 15 minutes, unless you set `tcp-retries`";
