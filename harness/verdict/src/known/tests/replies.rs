@@ -42,8 +42,8 @@ fn a_reply_loses_its_middle_only_if_that_makes_it_shorter() {
 #[test]
 fn a_value_that_comes_back_is_traced_to_a_write_that_was_sent_twice_around_another() {
     let text = "1 a write 1 until=5 retried; 2 a write 2; 6 a read 1";
-    let question = "op 0 wrote this value, and was sent again after n1 refused it. Can a refusal in `fail-if` \
-                    or `fail` take effect?";
+    let question = "op 0 wrote this value, and was sent again after n1 refused it. Can a refusal in \
+                    `fail-if` or `fail` take effect?";
     assert_eq!(replies("stale-read", text), [question]);
     for (old, new) in [
         (" retried", ""),
