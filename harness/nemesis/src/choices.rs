@@ -186,3 +186,51 @@ impl Choices {
         }
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use std::collections::BTreeSet;
+
+    use rashomon_core::Seed;
+
+    use super::*;
+
+    /// 600 faults of this kind.
+    fn faults(choices: &mut Choices, kind: FaultKind) -> Vec<Fault> {
+        let rng = &mut Seed(1).rng();
+        (0..600).map(|_| choices.fault(kind, rng)).collect()
+    }
+
+    #[test]
+    fn clock_jumps_and_bandwidths_take_every_power_of_two_within_their_limits() {
+        let choices = &mut Choices::new(&Random::default());
+        let sizes = |faults: Vec<Fault>| -> Vec<u128> {
+            let sizes = faults.into_iter().filter_map(|fault| match fault {
+                Fault::Clock { skew: Skew::Ahead(by) | Skew::Behind(by), .. } => Some(by.as_millis()),
+                Fault::Bandwidth { bytes_per_second, .. } => Some(bytes_per_second.into()),
+                _ => None,
+            });
+            sizes.collect::<BTreeSet<_>>().into_iter().collect()
+        };
+        let jumps = sizes(faults(choices, FaultKind::Clock));
+        assert_eq!(jumps, [50, 100, 200, 400, 800, 1600, 3200, 6400, 12_800]);
+        assert_eq!(sizes(faults(choices, FaultKind::Bandwidth)), [4000, 8000, 16_000, 32_000, 64_000]);
+    }
+
+    #[test]
+    fn a_long_delay_hits_the_clients_or_a_random_target() {
+        let plan = Random { clients: true, late: Some(Duration::from_secs(9)), ..Random::default() };
+        let mut delays = faults(&mut Choices::new(&plan), FaultKind::Delay);
+        delays.retain(|fault| matches!(fault, Fault::Delay { by, .. } if *by > LEAST_LATE));
+        let targets: BTreeSet<_> = delays.iter().map(|fault| fault.target().unwrap().to_string()).collect();
+        assert_eq!(Vec::from_iter(targets), ["all", "clients", "leader", "majority", "minority", "one"]);
+    }
+
+    #[test]
+    fn a_third_of_the_faults_reuse_the_previous_targets() {
+        let mut choices = Choices { last: vec![NodeId(4)], ..Choices::new(&Random::default()) };
+        let mut kills = faults(&mut choices, FaultKind::Kill);
+        kills.retain(|fault| fault.target() == Some(Target::Nodes(vec![NodeId(4)])));
+        assert!((160..240).contains(&kills.len()), "{} of 600", kills.len());
+    }
+}

@@ -215,6 +215,7 @@ fn forget_oldest<T>(keys: &mut BTreeMap<String, (T, Time)>) {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::fixtures::millis;
 
     #[derive(Default)]
     struct Clients {
@@ -283,5 +284,136 @@ mod tests {
     fn the_loss_of_a_replica_needs_no_reaction() {
         let mut clients = Clients::with_fault_at_n1([2, 3, 3]);
         assert_eq!((clients.write([2, 3, 3]), clients.failovers), (Keys::Unaffected, 0));
+    }
+
+    impl FailoverDetector {
+        /// A write through n2 at this millisecond, which `node` acknowledges at once.
+        fn succeed(&mut self, at: u64, key: &str, node: u16) -> bool {
+            self.acknowledged(millis(at), Write { key, invoked: millis(at), first: NodeId(2) }, NodeId(node))
+        }
+
+        /// A detector for a system whose node n1 is down from 1 s on.
+        fn without_n1() -> FailoverDetector {
+            let mut failover = FailoverDetector::default();
+            failover.set_hit(millis(1000), [NodeId(1)].into());
+            failover
+        }
+    }
+
+    const REQUEST: Duration = Duration::from_secs(1);
+
+    #[test]
+    fn keys_have_owners_only_if_a_node_redirects_before_the_first_fault() {
+        let has_owners = |mut failover: FailoverDetector, node| {
+            failover.succeed(2000, "a", node);
+            failover.has_owners()
+        };
+        assert!(has_owners(FailoverDetector::default(), 3));
+        assert!(!has_owners(FailoverDetector::default(), 2));
+        assert!(!has_owners(FailoverDetector::without_n1(), 3));
+    }
+
+    #[test]
+    fn keys_have_owners_only_if_they_stay_ten_times_as_often_as_they_move() {
+        for (stays, has_owners) in [(9, false), (10, true)] {
+            let mut failover = FailoverDetector::default();
+            for _ in 0..=stays {
+                failover.succeed(1, "a", 1);
+            }
+            assert!(!failover.succeed(2, "a", 3), "a move without a fault is no failover");
+            assert_eq!(failover.has_owners(), has_owners, "{stays}");
+        }
+    }
+
+    #[test]
+    fn a_system_has_shards_if_its_writer_changes_three_times_and_once_in_200_writes() {
+        for (first, writes, owners) in [(&[3, 1, 3][..], 3, 1), (&[1, 3, 1], 600, 2), (&[1, 3, 1], 601, 1)] {
+            let mut failover = FailoverDetector::default();
+            for node in first.iter().chain(std::iter::repeat(&3)).take(writes) {
+                failover.succeed(1, &format!("key of {node}"), *node);
+            }
+            assert_eq!(failover.owners().len(), owners, "{writes} writes");
+        }
+    }
+
+    #[test]
+    fn any_write_at_another_node_replaces_a_sole_owner_but_not_the_owner_of_a_shard() {
+        for (nodes, is_failover) in [([1, 1, 1], true), ([3, 2, 1], false)] {
+            let mut failover = Clients::with_fault_at_n1(nodes).failover;
+            assert_eq!(failover.succeed(1000, "new", 3), is_failover, "{nodes:?}");
+        }
+    }
+
+    #[test]
+    fn a_successor_takes_over_all_keys_of_the_failed_owner() {
+        let mut failover = Clients::with_fault_at_n1([1, 1, 2]).failover;
+        assert!(failover.succeed(1000, "a", 3));
+        assert_eq!(failover.owners(), [NodeId(2), NodeId(3)]);
+    }
+
+    #[test]
+    fn a_fault_of_an_earlier_trial_causes_no_failover() {
+        let mut failover = Clients::with_fault_at_n1([1; 3]).failover;
+        failover.set_hit(millis(900), BTreeSet::new());
+        failover.begin_trial();
+        assert!(!failover.succeed(1000, "a", 3));
+    }
+
+    #[test]
+    fn eight_writes_or_one_after_a_second_show_that_no_key_is_blocked() {
+        for (writes, at, node, keys) in [
+            (7, 1001, 2, Keys::Blocked),
+            (8, 1001, 2, Keys::Unaffected),
+            (1, 1999, 2, Keys::Blocked),
+            (1, 2000, 2, Keys::Unaffected),
+            // Writes from before the fault do not count, and neither do those at its node.
+            (8, 1000, 2, Keys::Blocked),
+            (8, 2000, 1, Keys::Blocked),
+        ] {
+            let mut failover = FailoverDetector::without_n1();
+            for _ in 0..writes {
+                failover.succeed(at, "a", node);
+            }
+            assert_eq!(failover.keys(REQUEST), keys, "{writes} writes at {at} ms at n{node}");
+        }
+    }
+
+    #[test]
+    fn a_write_that_others_overtake_blocks_its_key_for_two_request_timeouts() {
+        for (at, first, keys) in [
+            (3000, 2, Keys::Resumed),
+            (3001, 2, Keys::Blocked),
+            (4999, 2, Keys::Blocked),
+            (5000, 2, Keys::Unaffected),
+            (5001, 2, Keys::Unaffected),
+            // Writes from before the fault do not count, and neither do those to its node.
+            (1000, 2, Keys::Unaffected),
+            (4000, 1, Keys::Unaffected),
+        ] {
+            let mut failover = FailoverDetector::without_n1();
+            failover.sent(Write { key: "open", invoked: millis(at), first: NodeId(first) });
+            failover.succeed(5000, "a", 2);
+            assert_eq!(failover.keys(REQUEST), keys, "sent at {at} ms to n{first}");
+        }
+    }
+
+    #[test]
+    fn the_first_write_after_an_election_is_a_reaction() {
+        let mut failover = FailoverDetector::without_n1();
+        failover.succeed(1100, "a", 2);
+        failover.observe_new_leader();
+        assert_eq!(failover.keys(REQUEST), Keys::Blocked);
+        failover.succeed(1200, "a", 2);
+        assert_eq!(failover.keys(REQUEST), Keys::Resumed);
+    }
+
+    #[test]
+    fn the_older_half_of_too_many_keys_is_forgotten() {
+        for (count, oldest) in [(1024, 1), (1025, 514)] {
+            let mut keys = (1..=count).map(|at| (at.to_string(), (at, millis(at)))).collect();
+            forget_oldest(&mut keys);
+            let kept: BTreeSet<u64> = keys.into_values().map(|(at, _)| at).collect();
+            assert_eq!(kept, (oldest..=count).collect());
+        }
     }
 }

@@ -49,6 +49,7 @@ mod tests {
     use rashomon_core::{FaultKind, RoleInfo, Roles};
 
     use super::*;
+    use crate::fixtures::{ids, peers};
 
     #[test]
     fn active_faults_starting_nodes_and_roles_count() {
@@ -67,5 +68,27 @@ mod tests {
         assert!(leaves_majority(&rolling, [], nodes, cluster));
         assert!(!leaves_majority(&rolling, [&kill(1)], nodes, cluster));
         assert!(!leaves_majority(&kill(1), [&rolling], nodes, cluster));
+    }
+
+    #[test]
+    fn half_of_the_nodes_are_no_minority_but_one_node_may_always_be_down() {
+        for (nodes, most) in [(1, 1), (2, 1), (3, 1), (4, 1), (5, 2), (6, 2), (7, 3)] {
+            let cluster = &peers(nodes);
+            for killed in 1..=nodes {
+                let kill = Disruption::Kill { nodes: NodeId::first(killed) };
+                let is_allowed = leaves_majority(&kill, [], cluster.nodes, cluster);
+                assert_eq!(is_allowed, killed <= most, "{killed} of {nodes}");
+            }
+        }
+    }
+
+    #[test]
+    fn nodes_that_leave_the_cluster_count_as_down() {
+        let cluster = &peers(5);
+        let shrink = Disruption::Membership { steps: vec![ids(&[1, 2, 3]), ids(&[1, 2, 3, 4])] };
+        for (node, is_allowed) in [(3, false), (4, true)] {
+            let kill = Disruption::Kill { nodes: ids(&[node]) };
+            assert_eq!(leaves_majority(&kill, [&shrink], cluster.nodes, cluster), is_allowed, "n{node}");
+        }
     }
 }

@@ -63,3 +63,74 @@ pub(super) fn can_fail_over(hit: &BTreeSet<NodeId>, has_hit_leader: bool, cluste
         && hit.len() * 2 <= cluster.nodes.len()
         && !(is_role_gone && has_hit_leader)
 }
+
+#[cfg(test)]
+mod tests {
+    use rashomon_core::{FaultKind, RoleInfo, Seed};
+
+    use super::*;
+    use crate::fixtures::{cluster_of, ids, partition, peers, role};
+
+    #[test]
+    fn a_partition_hits_the_nodes_without_a_majority_or_else_the_side_of_the_leader() {
+        for (nodes, leader, expected) in [(5, 1, [1, 2]), (5, 3, [1, 2]), (4, 1, [1, 2]), (4, 3, [3, 4])] {
+            let cluster = &Cluster { leader: Some(NodeId(leader)), ..peers(nodes) };
+            let cut = partition("n1 n2").resolve(cluster, &mut Seed(1).rng()).unwrap();
+            assert_eq!(hit(&cut, cluster), ids(&expected), "n{leader} leads {nodes} nodes");
+        }
+    }
+
+    #[test]
+    fn a_slow_node_is_still_available() {
+        assert_eq!(hit(&Disruption::SlowNode { nodes: ids(&[1]), factor: 3 }, &peers(3)), []);
+    }
+
+    #[test]
+    fn an_action_begins_at_its_first_node_or_at_the_node_that_leaves() {
+        let rolling = |kind| Disruption::Operational { kind, nodes: ids(&[3, 1]) };
+        for (disruption, first) in [
+            (Disruption::Membership { steps: vec![ids(&[1, 3]), ids(&[1, 2])] }, Some(NodeId(2))),
+            (rolling(FaultKind::RollingUpgrade), Some(NodeId(3))),
+            (rolling(FaultKind::RollingRestart), None),
+        ] {
+            assert_eq!(first_node_of_action(&disruption, &peers(3)), first, "{disruption}");
+        }
+    }
+
+    fn can_replace(nodes: &[u16], has_hit_leader: bool, cluster: &Cluster<'_>) -> bool {
+        can_fail_over(&ids(nodes).into_iter().collect(), has_hit_leader, cluster)
+    }
+
+    fn store(name: &'static str, nodes: u16) -> RoleInfo {
+        RoleInfo { serves: Serves::Nothing, ..role(name, nodes) }
+    }
+
+    #[test]
+    fn a_failover_needs_half_of_the_cluster_and_half_of_each_group() {
+        assert!(can_replace(&[], false, &peers(5)));
+        assert!(can_replace(&[1, 2], true, &peers(4)));
+        assert!(!can_replace(&[1, 2, 3], true, &peers(5)));
+        let shards = cluster_of(&[store("a", 4), store("b", 5), role("router", 1)]);
+        let shards = &Cluster { group_leaders: &[NodeId(1), NodeId(5)], ..shards };
+        assert!(can_replace(&[1, 2, 5, 6], true, shards));
+        assert!(!can_replace(&[5, 6, 7], true, shards));
+    }
+
+    #[test]
+    fn a_failover_needs_a_successor_and_a_node_that_serves_clients() {
+        let one_app = &cluster_of(&[role("app", 1), store("store", 3)]);
+        assert!(!can_replace(&[1], false, one_app));
+        assert!(can_replace(&[2], false, one_app));
+        let one_store = &cluster_of(&[role("app", 3), store("store", 1)]);
+        assert!(can_replace(&[1], false, one_store));
+        assert!(!can_replace(&[4], false, one_store));
+    }
+
+    #[test]
+    fn only_a_node_of_its_own_role_can_replace_a_leader() {
+        let cluster = &cluster_of(&[role("primary", 1), role("replica", 2), role("unused", 0)]);
+        assert!(can_replace(&[1], false, cluster));
+        assert!(!can_replace(&[1], true, cluster));
+        assert!(can_replace(&[2], true, cluster));
+    }
+}

@@ -56,7 +56,41 @@ fn matching<'a>(names: &[&'a str], pattern: &str) -> Vec<&'a str> {
 
 #[cfg(test)]
 mod tests {
+    use std::sync::Arc;
+    use std::time::Duration;
+
+    use rashomon_core::{FaultKind, SystemInfo};
+    use rashomon_plan::{Faults, PlanFile, System, SystemKind};
+
     use super::*;
+
+    const AT_LEAST: Option<Duration> = Some(Duration::from_secs(7));
+
+    fn plan() -> Plan {
+        let info = SystemInfo { name: "store", workloads: &["register"], ..SystemInfo::DEFAULT };
+        let system = Some(Arc::new(System::new(SystemKind::Service, &info)));
+        let flags = PlanFile { system: Some(info.name.into()), ..PlanFile::default() };
+        let mut plan = Plan::assemble_with(system, flags, None, None, Faults::default(), 1).unwrap();
+        let options = AdaptiveOptions { at_least: AT_LEAST, search: true, ..AdaptiveOptions::default() };
+        let kinds = vec![FaultKind::Kill, FaultKind::Pause, FaultKind::Partition];
+        plan.nemesis = Nemesis::Random(Random::new_adaptive(kinds, options));
+        plan
+    }
+
+    #[test]
+    fn a_selection_keeps_only_its_trials_their_kinds_and_the_least_length_of_the_run() {
+        let selected = select_trials(plan(), &["pause".to_owned()]).unwrap();
+        let only = vec!["pause".to_owned()];
+        let options = AdaptiveOptions { at_least: AT_LEAST, only, ..AdaptiveOptions::default() };
+        assert_eq!(selected.nemesis, Nemesis::Random(Random::new_adaptive(vec![FaultKind::Pause], options)));
+    }
+
+    #[test]
+    fn only_the_whole_name_of_a_trial_of_the_plan_can_be_selected() {
+        let plan = plan();
+        let names = ["kill all", "all", "isolate"];
+        assert_eq!(names.map(|name| can_select(&plan, name)), [true, false, false]);
+    }
 
     #[test]
     fn a_pattern_matches_a_whole_name_or_whole_words() {

@@ -105,6 +105,7 @@ impl RarePoints {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::fixtures::point;
 
     #[test]
     fn another_order_of_ordinary_operations_is_no_new_operation() {
@@ -132,5 +133,22 @@ mod tests {
         assert_eq!(trial(Origin::Rare(RareState::CatchUp), &[20, 1, 1]), [false, true, true]);
         assert_eq!(trial(Origin::Unclear, &[30, 2, 2]), [false, true, true]);
         assert_eq!(trial(Origin::Ordinary, &[40, 2, 3]), [false, true, false]);
+    }
+
+    #[test]
+    fn only_a_catch_up_with_visible_files_shows_whether_an_operation_is_unique() {
+        let catch_up = Origin::Rare(RareState::CatchUp);
+        let snapshot = point("rename snapshot");
+        for (origin, count, is_unique) in [
+            (catch_up, Some(1), Some(true)),
+            (catch_up, Some(2), Some(false)),
+            (catch_up, None, None),
+            (Origin::Ordinary, Some(1), None),
+        ] {
+            let mut rare = RarePoints { origin, ..RarePoints::default() };
+            rare.observe(count.map(|count| (snapshot.clone(), count)).as_slice());
+            assert_eq!(rare.has_unique_operation, is_unique, "{origin:?} {count:?}");
+            assert_eq!(rare.contains(&snapshot), is_unique.is_some(), "{origin:?} {count:?}");
+        }
     }
 }

@@ -92,3 +92,33 @@ impl Deadlines {
         (start + length).min(latest).min(self.budget_end)
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use std::collections::BTreeSet;
+
+    use rashomon_core::Seed;
+
+    use super::*;
+    use crate::tests::secs;
+
+    #[test]
+    fn a_pause_lasts_between_a_fifth_and_all_of_its_limit() {
+        let rng = &mut Seed(1).rng();
+        let length = |_| if let Step::Sleep(length) = pause(10, rng) { length.as_millis() } else { 0 };
+        assert_eq!((0..200).map(length).collect::<BTreeSet<_>>(), (2..=10).collect());
+    }
+
+    #[test]
+    fn a_hurry_leaves_the_shortest_wait_but_the_end_of_the_budget_does_not() {
+        let deadlines = Deadlines {
+            hurry_at: Some(secs(10)),
+            shortest_wait: Duration::from_secs(2),
+            budget_end: secs(20),
+            ..Deadlines::default()
+        };
+        for (start, end) in [(1, 6), (7, 10), (9, 11), (15, 17), (19, 20)] {
+            assert_eq!(deadlines.end(secs(start), Duration::from_secs(5)), secs(end));
+        }
+    }
+}

@@ -11,17 +11,17 @@ use serde::{Deserialize, Serialize};
 use super::*;
 
 /// How long the runs are.
-const RUN: Duration = Duration::from_secs(15);
-const NODES: [NodeId; 5] = [NodeId(1), NodeId(2), NodeId(3), NodeId(4), NodeId(5)];
+pub(super) const RUN: Duration = Duration::from_secs(15);
+pub(super) const NODES: [NodeId; 5] = [NodeId(1), NodeId(2), NodeId(3), NodeId(4), NodeId(5)];
 
 #[derive(Clone, Debug, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
-enum Report {
+pub(super) enum Report {
     Leader,
     Vote { candidate: NodeId },
 }
 
-fn cluster() -> Cluster<'static> {
+pub(super) fn cluster() -> Cluster<'static> {
     static ROLES: LazyLock<Roles> =
         LazyLock::new(|| Roles::assign(&[RoleInfo::PEER], &NODES).expect("one role for all"));
     Cluster {
@@ -35,7 +35,7 @@ fn cluster() -> Cluster<'static> {
 }
 
 /// Runs a nemesis to `until` and gives its commands with their times.
-fn commands(scheduler: &mut FaultScheduler, until: Duration) -> Vec<(Time, FaultCommand)> {
+pub(super) fn commands(scheduler: &mut FaultScheduler, until: Duration) -> Vec<(Time, FaultCommand)> {
     let mut commands = Vec::new();
     while let Some(now) = scheduler.next_due().filter(|due| *due <= Time::ZERO + until) {
         commands.extend(scheduler.due(now, &cluster()).into_iter().map(|order| (now, order)));
@@ -46,7 +46,7 @@ fn commands(scheduler: &mut FaultScheduler, until: Duration) -> Vec<(Time, Fault
     commands
 }
 
-fn random(kinds: Vec<FaultKind>, seed: u64) -> FaultScheduler {
+pub(super) fn random(kinds: Vec<FaultKind>, seed: u64) -> FaultScheduler {
     let plan = Nemesis::Random(Random::timed(kinds, Timed::every(Duration::from_millis(1500))));
     FaultScheduler::new(&plan, RUN, Seed(seed).rng())
 }
@@ -254,12 +254,12 @@ fn rare_events_cause_triggered_faults() {
     }
 }
 
-fn script(steps: &str) -> FaultScheduler {
+pub(super) fn script(steps: &str) -> FaultScheduler {
     let steps: Vec<ScriptStep> = serde_json::from_str(steps).unwrap();
     FaultScheduler::new(&Nemesis::Script(Script { steps }), RUN, Seed(1).rng())
 }
 
-fn secs(secs: u64) -> Time {
+pub(super) fn secs(secs: u64) -> Time {
     Time::ZERO + Duration::from_secs(secs)
 }
 
@@ -442,7 +442,7 @@ fn recorded_faults_target_the_same_nodes_at_the_same_times() {
 
 /// Replays faults of a run that n1 has led. Each has its start and end in seconds, and its disruption.
 /// `leader` gives the leader of the replay at each time. Returns the injections, and the deviations.
-fn replay(
+pub(super) fn replay(
     faults: &[(u64, u64, &str)],
     leader: impl Fn(Time) -> Option<u16>,
 ) -> (Vec<(Time, Disruption)>, Vec<String>) {
@@ -473,7 +473,7 @@ fn replay(
     (injected, scheduler.deviations().to_vec())
 }
 
-const KILL_LEADER: &str = r#"{"fault": "kill", "target": "n1"}"#;
+pub(super) const KILL_LEADER: &str = r#"{"fault": "kill", "target": "n1"}"#;
 const KILL_FOLLOWER: &str = r#"{"fault": "kill", "target": "n4"}"#;
 
 #[test]
