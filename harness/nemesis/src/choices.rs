@@ -223,7 +223,10 @@ mod tests {
         let mut delays = faults(&mut Choices::new(&plan), FaultKind::Delay);
         delays.retain(|fault| matches!(fault, Fault::Delay { by, .. } if *by > LEAST_LATE));
         let targets: BTreeSet<_> = delays.iter().map(|fault| fault.target().unwrap().to_string()).collect();
-        assert_eq!(Vec::from_iter(targets), ["all", "clients", "leader", "majority", "minority", "one"]);
+        assert_eq!(
+            targets.into_iter().collect::<Vec<_>>(),
+            ["all", "clients", "leader", "majority", "minority", "one"]
+        );
     }
 
     #[test]

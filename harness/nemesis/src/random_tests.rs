@@ -98,7 +98,7 @@ fn disks_are_slow_until_just_after_a_power_failure_unless_the_plan_forbids_it() 
         let mut spans = spans(start(Random { no_slow_disk, ..plan(&[FaultKind::PowerOff], false) }, 1));
         spans.retain(|span| span.fault.kind() != FaultKind::PowerOff);
         let others: BTreeSet<_> = spans.iter().map(|span| (span.fault.kind(), span.length)).collect();
-        assert_eq!(Vec::from_iter(others), expected);
+        assert_eq!(others.into_iter().collect::<Vec<_>>(), expected);
     }
 }
 
@@ -228,5 +228,5 @@ fn a_fault_that_has_waited_hits_the_leader_of_any_group() {
         first_faults(FaultKind::Kill, Observation::Probe(NodeId(2), &probe), sync(0), &two_groups());
     faults.retain(|(at, fault, _)| *at > 0 && fault.target() == Some(Target::Leader));
     let kills: BTreeSet<String> = faults.iter().map(|(.., disruption)| disruption.to_string()).collect();
-    assert_eq!(Vec::from_iter(kills), ["kill n2", "kill n5"]);
+    assert_eq!(kills.into_iter().collect::<Vec<_>>(), ["kill n2", "kill n5"]);
 }

@@ -23,9 +23,9 @@ fn at_times(times: [u64; 4]) -> Vec<String> {
     times.iter().zip(commands).map(|(at, command)| format!("{at} ms: {command}")).collect()
 }
 
-fn adaptive() -> FaultScheduler {
-    let plan = Nemesis::Random(Random::new_adaptive(vec![FaultKind::Pause], AdaptiveOptions::default()));
-    let timeouts = Timeouts { run: RUN, recovery: RUN, request: Duration::from_secs(1) };
+fn adaptive(kind: FaultKind) -> FaultScheduler {
+    let plan = Nemesis::Random(Random::new_adaptive(vec![kind], AdaptiveOptions::default()));
+    let timeouts = Timeouts { run: Duration::from_mins(10), recovery: RUN, request: Duration::from_secs(1) };
     FaultScheduler::observing(&plan, cluster().roles, timeouts, Seed(1).rng())
 }
 
@@ -89,7 +89,7 @@ fn the_interpreter_can_postpone_only_a_plan_that_is_overdue() {
 #[test]
 fn no_fault_gets_an_id_that_was_reserved() {
     let [script, _] = two_kills();
-    for mut scheduler in [script, random(vec![FaultKind::Pause], 1), adaptive()] {
+    for mut scheduler in [script, random(vec![FaultKind::Pause], 1), adaptive(FaultKind::Pause)] {
         assert_eq!([scheduler.take_id(), scheduler.take_id()], [FaultId(0), FaultId(1)]);
         let schedule = schedule(&mut scheduler, 10);
         assert!(schedule.iter().any(|line| line.ends_with("heal 2")), "{schedule:?}");
@@ -114,12 +114,12 @@ fn each_strategy_has_only_its_own_abilities() {
     assert_eq!(abilities(script), [""; 0]);
     assert_eq!(abilities(recording), ["new leaders"]);
     assert_eq!(abilities(random(vec![FaultKind::Kill], 1)), ["resumes"]);
-    assert_eq!(abilities(adaptive()), ["trials", "crash search", "new leaders"]);
+    assert_eq!(abilities(adaptive(FaultKind::Pause)), ["trials", "crash search", "new leaders"]);
 }
 
 #[test]
 fn random_faults_never_deviate_from_their_plan() {
-    for mut scheduler in [random(vec![FaultKind::Kill], 1), adaptive()] {
+    for mut scheduler in [random(vec![FaultKind::Kill], 1), adaptive(FaultKind::Pause)] {
         assert!(!schedule(&mut scheduler, 10).is_empty());
         assert_eq!(scheduler.unfired(&seen(false)), [""; 0]);
         assert_eq!(scheduler.deviations(), [""; 0]);
@@ -128,9 +128,18 @@ fn random_faults_never_deviate_from_their_plan() {
 
 #[test]
 fn trials_end_only_once_and_those_that_never_began_are_reported() {
-    let mut scheduler = adaptive();
+    let mut scheduler = adaptive(FaultKind::Pause);
     assert_eq!([scheduler.end_trials(), scheduler.end_trials()], [true, false]);
     assert_eq!(scheduler.next_due(), None);
     assert_eq!(scheduler.trial_report().remaining, ["pause"]);
     assert!(!random(vec![FaultKind::Kill], 1).end_trials());
+}
+
+#[test]
+fn a_longer_absence_of_a_follower_needs_many_writes() {
+    let mut scheduler = adaptive(FaultKind::Kill);
+    // A trial of catch-up has shown nothing new, so the next one lets the follower miss more writes.
+    scheduler.crash_search().unwrap().rare.has_unique_operation = Some(false);
+    assert_eq!(schedule(&mut scheduler, 5).len(), 1);
+    assert!(scheduler.needs_many_writes());
 }
