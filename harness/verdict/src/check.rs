@@ -437,6 +437,35 @@ mod tests {
         assert_eq!(verdict.summary, "the checker failed: out of ideas");
     }
 
+    /// Cannot stream, but has the name of a checker that treats each key on its own.
+    struct Accepts;
+
+    impl Checker for Accepts {
+        fn name(&self) -> &'static str {
+            "bank"
+        }
+        fn check(&self, _history: &History, _budget: &Budget<'_>) -> Verdict {
+            Verdict::valid("bank", "")
+        }
+    }
+
+    #[test]
+    fn a_long_history_is_checked_key_by_key_and_gets_more_time_for_its_size() {
+        let temporary = tempfile::NamedTempFile::new().unwrap();
+        let event = r#"{"index":0,"time":0,"type":"invoke","process":0,"f":"read","value":null}"#;
+        std::fs::write(&temporary, format!("{}\n{event}\n", rashomon_core::history::HEADER)).unwrap();
+        let own = [ExternalChecker { name: "bank", summary: "", make: || Box::new(Accepts) }];
+        let mut facts = Facts::default();
+        facts.rules.checkers.push("bank".to_owned());
+        for (seconds, megabytes, valid) in
+            [(0, 9, Validity::Unknown), (600, 9, Validity::Valid), (0, 6000, Validity::Valid)]
+        {
+            let file = HistoryFile { path: temporary.path().to_owned(), size: megabytes << 20 };
+            let limits = Limits { time: Duration::from_secs(seconds), ..Limits::default() };
+            assert_eq!(ask_file(&own, &facts, None, &file, limits).unwrap().0[0].valid, valid);
+        }
+    }
+
     #[test]
     fn a_checker_that_does_not_exist_is_unknown() {
         let verdicts = ask(&["nope"], &[], &Facts::default(), &History::default(), Limits::default());
