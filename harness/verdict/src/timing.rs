@@ -35,7 +35,8 @@ fn of_fault(id: FaultId, planned: PlannedTime, record: &Record, stalls: &Stalls)
     let fault = record.faults.iter().rfind(|fault| fault.id == id)?;
     let Range { start, end } = record.totals.tested_span();
     // The end of the run heals a fault whatever its planned length, so such a fault can only be too long.
-    let is_cut_short = fault.until > end;
+    // In a simulation, that takes no time.
+    let is_cut_short = fault.until >= end;
     let until: Time = fault.until.min(end);
     let (verb, planned, real) = match planned {
         PlannedTime::Start(time) => ("began at", time, stalls.active(start..fault.from)),

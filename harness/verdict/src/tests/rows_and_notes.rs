@@ -126,6 +126,7 @@ fn a_note_shows_a_fault_that_is_more_than_100_ms_off_its_plan() {
         (20, end(21_250), &["`kill` ended at 20 s instead of 21.25 s"]),
         (20, length(15_000), &["`kill` lasted 10 s instead of 15 s"]),
         // The end of the run heals the fault.
+        (30, length(25_000), &[]),
         (31, length(25_000), &[]),
         (31, length(15_000), &["`kill` lasted 20 s instead of 15 s"]),
     ] {
