@@ -345,11 +345,15 @@ mod tests {
             open.retain(|other| *other != words[0]);
             open.extend((words[1] == "invoke").then_some(words[0]));
             for kind in kinds {
-                ops.push(serde_json::json!({
-                    "index": ops.len(), "time": ops.len(), "type": kind, "node": words[0],
-                    "process": words[0].parse::<u64>().unwrap(), "f": words.get(3).unwrap_or(&"txn"),
-                    "key": words.get(3).map(|_| "0"), "value": words[2].replace('\'', "\"").parse::<Value>().unwrap(),
-                }).to_string());
+                ops.push(
+                    serde_json::json!({
+                        "index": ops.len(), "time": ops.len(), "type": kind, "node": words[0],
+                        "process": words[0].parse::<u64>().unwrap(), "f": words.get(3).unwrap_or(&"txn"),
+                        "key": words.get(3).map(|_| "0"),
+                        "value": words[2].replace('\'', "\"").parse::<Value>().unwrap(),
+                    })
+                    .to_string(),
+                );
             }
         }
         let checker = Durability {
@@ -414,7 +418,8 @@ mod tests {
 
     #[test]
     fn durability_allows_a_lost_update_if_the_level_does() {
-        let text = "1 invoke [['append',0,1]]; 2 ok [['append',0,2]]; 1 ok [['append',0,1]]; end; 1 ok [['r',0,[1]]]";
+        let text = "1 invoke [['append',0,1]]; 2 ok [['append',0,2]]; 1 ok [['append',0,1]]; end; \
+                    1 ok [['r',0,[1]]]";
         assert!(is_durable("read-committed", text));
         assert!(!is_durable("snapshot-isolation", text));
     }

@@ -15,7 +15,8 @@ fn transactions(all: &[(&str, Value)]) -> String {
     let events = all.iter().flat_map(|(node, value)| ["invoke", "ok"].map(|kind| (kind, node, value)));
     let line = |(index, (kind, node, value))| {
         let event = json!({
-            "index": index, "time": index, "type": kind, "process": 0, "node": node, "f": "txn", "value": value,
+            "index": index, "time": index, "type": kind, "process": 0, "node": node,
+            "f": "txn", "value": value,
         });
         event.to_string() + "\n"
     };

@@ -11,7 +11,7 @@ use crate::rules::InvariantInfo;
 const NEVER_INJECTED: &str = "vacuous: membership was requested and never injected";
 const NO_EFFECT: &str = "vacuous: membership was injected once and never took effect";
 
-/// A run with these kinds of fault. The numbers say how often each was injected, and how often it took effect.
+/// A run with these kinds of fault. The numbers say how often each was injected and took effect.
 fn injected(ended: Ended, kinds: &[(FaultKind, u64, u64)]) -> Record {
     let coverage = kinds.iter().map(|&(kind, injected, took_effect)| {
         (kind, Coverage { injected, took_effect, ..Coverage::new(kind) })
