@@ -215,7 +215,7 @@ fn forget_oldest<T>(keys: &mut BTreeMap<String, (T, Time)>) {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::fixtures::millis;
+    use crate::tests::fixtures::millis;
 
     #[derive(Default)]
     struct Clients {

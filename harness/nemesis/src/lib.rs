@@ -315,18 +315,4 @@ impl FaultScheduler {
 }
 
 #[cfg(test)]
-mod executor_tests;
-#[cfg(test)]
-mod fixtures;
-#[cfg(test)]
-mod group_tests;
-#[cfg(test)]
-mod random_tests;
-#[cfg(test)]
-mod recorded_tests;
-#[cfg(test)]
-mod scheduler_tests;
-#[cfg(test)]
-mod script_tests;
-#[cfg(test)]
 mod tests;

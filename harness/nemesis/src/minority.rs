@@ -49,7 +49,7 @@ mod tests {
     use rashomon_core::{FaultKind, RoleInfo, Roles};
 
     use super::*;
-    use crate::fixtures::{ids, peers};
+    use crate::tests::fixtures::{ids, peers};
 
     #[test]
     fn active_faults_starting_nodes_and_roles_count() {

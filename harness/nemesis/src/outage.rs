@@ -69,7 +69,7 @@ mod tests {
     use rashomon_core::{FaultKind, RoleInfo, Seed};
 
     use super::*;
-    use crate::fixtures::{cluster_of, ids, partition, peers, role};
+    use crate::tests::fixtures::{cluster_of, ids, partition, peers, role};
 
     #[test]
     fn a_partition_hits_the_nodes_without_a_majority_or_else_the_side_of_the_leader() {

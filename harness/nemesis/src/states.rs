@@ -105,7 +105,7 @@ impl RarePoints {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::fixtures::point;
+    use crate::tests::fixtures::point;
 
     #[test]
     fn another_order_of_ordinary_operations_is_no_new_operation() {

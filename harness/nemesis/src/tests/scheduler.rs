@@ -5,10 +5,10 @@ use std::sync::Arc;
 use rashomon_core::{FaultKind, Seed, Stall, StallSource, Stalls};
 use rashomon_plan::{AdaptiveOptions, Random};
 
-use super::*;
-use crate::fixtures::{millis, schedule, seen};
-use crate::recorded_tests::{recorded, recording};
+use crate::tests::fixtures::{millis, schedule, seen};
+use crate::tests::recorded::{recorded, recording};
 use crate::tests::{RUN, cluster, random, script, secs};
+use crate::*;
 
 /// A script and a recording that kill n1 from 1 to 2 s, and n3 from 5 to 9 s.
 fn two_kills() -> [FaultScheduler; 2] {

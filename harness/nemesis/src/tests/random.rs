@@ -6,9 +6,9 @@ use std::ops::RangeInclusive;
 use rashomon_core::{AnyProbe, FaultKind, NodeId, Seed, SyncBegins, Target};
 use rashomon_plan::{Random, Timed};
 
-use super::*;
-use crate::fixtures::{millis, peers, schedule, two_groups};
+use crate::tests::fixtures::{millis, peers, schedule, two_groups};
 use crate::tests::{RUN, Report, cluster, commands, secs};
+use crate::*;
 
 /// A plan with an interval of 1 s, in which no fault has to wait for another to end.
 fn plan(kinds: &[FaultKind], triggered: bool) -> Random {

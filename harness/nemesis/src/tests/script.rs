@@ -2,9 +2,9 @@
 
 use rashomon_core::{AnyProbe, NodeId};
 
-use super::*;
-use crate::fixtures::{point, schedule, seen};
+use crate::tests::fixtures::{point, schedule, seen};
 use crate::tests::{NODES, Report, cluster, script, secs};
+use crate::*;
 
 fn elect(scheduler: &mut FaultScheduler, at: u64, node: u16) {
     scheduler.observe(secs(at), Observation::Probe(NodeId(node), &AnyProbe::new(Report::Leader)));

@@ -3,7 +3,7 @@
 use rashomon_core::{Link, NodeId, RoleInfo, Seed, Serves, Shape, Target};
 use rashomon_plan::{AdaptiveOptions, DEFAULT_KINDS, Random};
 
-use super::*;
+use crate::*;
 
 const LEADERS: [NodeId; 3] = [NodeId(2), NodeId(6), NodeId(10)];
 

@@ -4,8 +4,8 @@ use rashomon_core::Point;
 
 use super::*;
 use crate::Moment;
-use crate::fixtures::{ids, point};
 use crate::states::RareState;
+use crate::tests::fixtures::{ids, point};
 
 const REPLY: &str = r#"{"from": "peer", "to": "peer", "reply-to": "get"}"#;
 

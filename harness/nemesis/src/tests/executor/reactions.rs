@@ -3,7 +3,7 @@
 use rashomon_plan::Reaction;
 
 use super::*;
-use crate::fixtures::two_groups;
+use crate::tests::fixtures::two_groups;
 
 const REACT: Step = Step::React { may_repeat: true };
 const NEVER: u64 = u64::MAX;

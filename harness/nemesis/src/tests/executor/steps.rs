@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use rashomon_core::{Fault, Reconfiguration, RoleInfo, Wipes};
 
 use super::*;
-use crate::fixtures::{cluster_of, ids, partition, role};
+use crate::tests::fixtures::{cluster_of, ids, partition, role};
 
 #[test]
 fn the_oldest_fault_is_healed_first_but_a_background_fault_lasts() {

@@ -3,9 +3,9 @@
 use rashomon_core::{FaultKind, NodeId, Seed};
 use rashomon_plan::RecordedFault;
 
-use super::*;
-use crate::fixtures::{fault, ids, point, schedule, seen};
+use crate::tests::fixtures::{fault, ids, point, schedule, seen};
 use crate::tests::{KILL_LEADER, RUN, cluster, replay, secs};
+use crate::*;
 
 /// A [`fault`] between these seconds, in a run without a known leader.
 pub(super) fn recorded(at: u64, until: u64, text: &str) -> RecordedFault {

@@ -7,21 +7,21 @@ use rashomon_core::{Cluster, Fault, FaultKind, NodeId, Point, Role, RoleInfo, Ro
 use crate::tests::commands;
 use crate::{FaultCommand, FaultScheduler, Seen};
 
-pub(super) fn millis(millis: u64) -> Time {
+pub(crate) fn millis(millis: u64) -> Time {
     Duration::from_millis(millis).into()
 }
 
-pub(super) fn ids(nodes: &[u16]) -> Vec<NodeId> {
+pub(crate) fn ids(nodes: &[u16]) -> Vec<NodeId> {
     nodes.iter().copied().map(NodeId).collect()
 }
 
 /// A role with exactly this many nodes.
-pub(super) fn role(name: &'static str, nodes: u16) -> RoleInfo {
+pub(crate) fn role(name: &'static str, nodes: u16) -> RoleInfo {
     RoleInfo { at_least: nodes, at_most: nodes, ..RoleInfo::new(name, "") }
 }
 
 /// A cluster whose nodes all run, and have these roles in order. n2 leads it, unless it has only one node.
-pub(super) fn cluster_of(roles: &[RoleInfo]) -> Cluster<'static> {
+pub(crate) fn cluster_of(roles: &[RoleInfo]) -> Cluster<'static> {
     let nodes = &*NodeId::first(roles.iter().map(|role| role.at_least).sum()).leak();
     let operational_faults = || vec![FaultKind::Reset, FaultKind::Stop, FaultKind::RollingRestart];
     let roles: Vec<Role> = roles
@@ -33,32 +33,32 @@ pub(super) fn cluster_of(roles: &[RoleInfo]) -> Cluster<'static> {
 }
 
 /// A cluster with the single role `peer`.
-pub(super) fn peers(nodes: u16) -> Cluster<'static> {
+pub(crate) fn peers(nodes: u16) -> Cluster<'static> {
     cluster_of(&[role("peer", nodes)])
 }
 
 /// Two groups of three nodes, which n2 and n5 lead.
-pub(super) fn two_groups() -> Cluster<'static> {
+pub(crate) fn two_groups() -> Cluster<'static> {
     Cluster { group_leaders: &[NodeId(2), NodeId(5)], ..cluster_of(&[role("a", 3), role("b", 3)]) }
 }
 
 /// The fault that a text such as `kill leader` describes.
-pub(super) fn fault(text: &str) -> Fault {
+pub(crate) fn fault(text: &str) -> Fault {
     let (kind, target) = text.split_once(' ').unwrap();
     serde_json::from_value(serde_json::json!({"fault": kind, "target": target})).unwrap()
 }
 
-pub(super) fn partition(shape: &str) -> Fault {
+pub(crate) fn partition(shape: &str) -> Fault {
     Fault::Partition { shape: shape.parse().unwrap() }
 }
 
 /// The crash point of a file operation while a node serves.
-pub(super) fn point(operation: &str) -> Point {
+pub(crate) fn point(operation: &str) -> Point {
     serde_json::from_value(serde_json::json!({"operation": operation})).unwrap()
 }
 
 /// A line of a schedule, such as `500 ms: kill n1`. A heal names the id of its fault.
-pub(super) fn line(at: Duration, command: &FaultCommand) -> String {
+pub(crate) fn line(at: Duration, command: &FaultCommand) -> String {
     let at = at.as_millis();
     match command {
         FaultCommand::Inject { disruption, .. } => format!("{at} ms: {disruption}"),
@@ -68,13 +68,13 @@ pub(super) fn line(at: Duration, command: &FaultCommand) -> String {
 }
 
 /// Runs a nemesis up to this second, and returns its commands as [lines](line).
-pub(super) fn schedule(scheduler: &mut FaultScheduler, until: u64) -> Vec<String> {
+pub(crate) fn schedule(scheduler: &mut FaultScheduler, until: u64) -> Vec<String> {
     let commands = commands(scheduler, Duration::from_secs(until));
     commands.iter().map(|(at, command)| line(at.since(Time::ZERO), command)).collect()
 }
 
 /// What a run with a time limit of 10 s has seen.
-pub(super) fn seen(is_complete: bool) -> Seen<'static> {
+pub(crate) fn seen(is_complete: bool) -> Seen<'static> {
     Seen {
         time_limit: Duration::from_secs(10),
         is_complete,

@@ -2,6 +2,15 @@ use std::collections::BTreeSet;
 use std::sync::LazyLock;
 use std::time::Duration;
 
+pub(crate) mod fixtures;
+
+mod scheduler;
+mod script;
+mod recorded;
+mod random;
+mod groups;
+mod executor;
+
 use rashomon_core::{
     AnyProbe, Disruption, FaultKind, NodeId, RoleInfo, Roles, Seed, Shape, Skew, SyncBegins, Target,
 };

@@ -10,9 +10,9 @@ use rashomon_core::{Cluster, FaultKind, NodeId, Rng, Seed, Time};
 use rashomon_plan::{AdaptiveOptions, MaxDown, Random};
 
 use crate::executor::Executor;
-use crate::fixtures::{fault, line, millis, peers};
 use crate::rounds::Round;
 use crate::step::{Deadlines, Step};
+use crate::tests::fixtures::{fault, line, millis, peers};
 use crate::{Timeouts, TrialState, Write};
 
 /// The millisecond at which the first trial begins.
