@@ -29,26 +29,6 @@ fn only_the_selected_trials_run_and_a_stored_plan_repeats_them() {
 }
 
 #[test]
-fn a_failed_trial_is_a_failed_case() {
-    let folder = store::folder(FILE, "");
-    let arguments =
-        "test store.toml --set behaviour=then-unavailable --only pause --only all --junit all.xml";
-    let outcome = store::run(&mut command(&folder, arguments));
-    assert_eq!(results(&outcome), [["pause", "passed"], ["kill all", "failed"]]);
-    outcome.ended.exits(1).logs("FAIL");
-    for file in ["all.xml", "runs/latest/junit.xml"] {
-        let xml = fs::read_to_string(folder.path().join(file)).unwrap();
-        let has_failed = |name| {
-            let start = format!("name=\"{name}\"");
-            xml.split("<testcase ")
-                .find(|case| case.starts_with(&start))
-                .map(|case| case.contains("<failure"))
-        };
-        assert_eq!(["pause", "kill all"].map(has_failed), [Some(false), Some(true)], "{xml}");
-    }
-}
-
-#[test]
 fn a_name_that_matches_no_trial_lists_them() {
     let folder = store::folder(FILE, "");
     run(&folder, "test store.toml --only db").exits(254).logs("kill, kill all, pause");
@@ -90,8 +70,11 @@ fn latest_trials(folder: &TempDir) -> Vec<String> {
 #[test]
 fn a_failure_names_its_trial_and_counts_those_that_did_not_run() {
     let folder = services();
-    let ended = store::run(&mut command(&folder, &format!("{NO_RECONNECT} --only db"))).ended;
-    let ended = ended.exits(1).prints("1 failed; 1 not run (--keep-going runs them)");
+    let ended = store::run(&mut command(&folder, &format!("{NO_RECONNECT} --only db --junit all.xml"))).ended;
+    let xml = fs::read_to_string(folder.path().join("all.xml")).unwrap();
+    let case = xml.split("<testcase ").find(|case| case.starts_with(r#"name="kill db""#));
+    assert!(case.is_some_and(|case| case.contains("<failure")), "{xml}");
+    let ended = ended.exits(1).logs("FAIL").prints("1 failed; 1 not run (--keep-going runs them)");
     let ended = ended.prints("--seed 1 --only 'kill db' --seeds 10 --until-failure\n");
     assert!(ended.stdout.lines().count() <= 35, "{}", ended.stdout);
 }

@@ -27,6 +27,7 @@ mod budget;
 mod health;
 mod backlog;
 mod trials;
+mod junit;
 mod time;
 mod schedule;
 mod regressions;
