@@ -1,5 +1,5 @@
-//! A message broker for the workload `ack-queue`, which answers every fifth request with an error after
-//! carrying it out.
+//! A message broker for the workload `ack-queue`, which for a while answers every fifth request with an error
+//! after carrying it out.
 //!
 //! `broker correct ADDRESS` serves requests over HTTP, and `broker lossy ADDRESS` also drops every 20th
 //! message. `broker client ADDRESS` is a client for `[client.command]`.
@@ -7,6 +7,7 @@
 use std::collections::BTreeMap;
 use std::io::{self, BufRead, BufReader, Write};
 use std::net::{TcpListener, TcpStream};
+use std::ops::Range;
 use std::sync::Mutex;
 use std::time::{Duration, Instant};
 
@@ -14,6 +15,8 @@ use serde_json::{Value, json};
 
 /// How long a message is hidden after its delivery.
 const VISIBILITY_TIMEOUT: Duration = Duration::from_millis(200);
+/// The requests that may get an error. They come after the baseline, and before the final reads.
+const UNRELIABLE: Range<u64> = 300..700;
 
 #[derive(Default)]
 struct Broker {
@@ -46,7 +49,8 @@ impl Broker {
             }
         }
         self.requests += 1;
-        (!self.requests.is_multiple_of(5)).then_some(reply)
+        let fails = UNRELIABLE.contains(&self.requests) && self.requests.is_multiple_of(5);
+        (!fails).then_some(reply)
     }
 }
 

@@ -1,5 +1,7 @@
 //! The workload `ack-queue` against `examples/broker.rs`, which `cargo test` builds as well.
 
+use crate::support::{command, example, store};
+
 const FILE: &str = r#"
 name = "broker"
 nodes = 1
@@ -22,14 +24,11 @@ const COMMAND: &str = "[client.command]\ncommand = \"'BROKER' client {ip}:8000\"
 /// The test of this system file ends with this code, and prints these words.
 #[track_caller]
 fn test(file: &str, code: i32, words: &str) {
-    let (broker, folder) = (crate::support::example("broker"), tempfile::tempdir().unwrap());
+    let (broker, folder) = (example("broker"), tempfile::tempdir().unwrap());
     std::fs::write(folder.path().join("broker.toml"), file.replace("BROKER", broker.to_str().unwrap()))
         .unwrap();
     let arguments = "test broker.toml --nemesis none --time-limit 3s --rate 500";
-    let ended = crate::support::run(&folder, arguments);
-    // On a busy machine, the errors of the broker cannot be distinguished from the effects of stalls.
-    let has_stalled = code == 0 && ended.screen().contains("while the machine stalled");
-    let text = ended.exits(if has_stalled { 2 } else { code }).screen();
+    let text = store::run(&mut command(&folder, arguments)).ended.exits(code).screen();
     assert!(text.contains(words), "{text}");
 }
 

@@ -10,8 +10,8 @@ use serde_json::Value;
 
 use crate::support::{command, store};
 
-const KILL: &str = r#"{"version": 1, "time-limit": "1s", "rate": 100, "seed": 4,
-    "nemesis": {"script": [{"at": "500ms", "do": {"fault": "kill"}, "for": "100ms"}]}}"#;
+const KILL: &str = r#"{"version": 1, "time-limit": "500ms", "rate": 300, "seed": 4,
+    "nemesis": {"script": [{"at": "100ms", "do": {"fault": "kill"}, "for": "100ms"}]}}"#;
 
 /// The verdict on a store whose first restart prints this log, and exits with this status.
 fn verdict(log: &str, status: u8, policy: &str) -> Value {

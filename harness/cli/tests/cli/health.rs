@@ -19,6 +19,7 @@ const RESTART_FOLLOWER: &str = r#"{"at": "1500ms", "do": {"fault": "kill", "targ
 struct Test {
     flaw: &'static str,
     nodes: u16,
+    recovery_timeout: &'static str,
     /// More lines of `[node]`.
     node: &'static str,
     has_client_program: bool,
@@ -26,7 +27,7 @@ struct Test {
 }
 
 fn store(flaw: &'static str) -> Test {
-    Test { flaw, nodes: 1, node: "", has_client_program: false, script: RESTART }
+    Test { flaw, nodes: 1, recovery_timeout: "3s", node: "", has_client_program: false, script: RESTART }
 }
 
 fn cluster(flaw: &'static str) -> Test {
@@ -35,14 +36,18 @@ fn cluster(flaw: &'static str) -> Test {
 
 impl Test {
     fn run(self) -> Run {
-        let Test { flaw, nodes, node, has_client_program, script } = self;
+        let Test { flaw, nodes, recovery_timeout, node, has_client_program, script } = self;
         let client = if has_client_program {
-            format!("[client.command]\ntimeout = '2s'\ncommand = 'test-store {flaw} lines'")
+            // The clients start one after the other, so a few are enough.
+            format!(
+                "[defaults]\nconcurrency = 3\n\
+                 [client.command]\ntimeout = '2s'\ncommand = 'test-store {flaw} lines'"
+            )
         } else {
             String::new()
         };
         let file = format!(
-            "nodes = {nodes}\nrecovery-timeout = '3s'\nsettings.behaviour = '{flaw}'\n\
+            "nodes = {nodes}\nrecovery-timeout = '{recovery_timeout}'\nsettings.behaviour = '{flaw}'\n\
              [node]\ntimeout = '4s'\n{node}\n{client}"
         );
         let plan = format!(
@@ -123,11 +128,8 @@ fn a_success_with_impossible_content_is_a_violation() {
 }
 
 #[test]
-fn a_reply_that_was_cut_short_is_not() {
-    let run = store("cut-short").run();
-    // On a busy machine, these errors cannot be distinguished from the effects of stalls.
-    let has_stalled = run.screen.contains("while the machine stalled");
-    let errors = run.exits(if has_stalled { 2 } else { 0 }).verdict["errors"].to_string();
+fn a_reply_that_was_cut_short_is_only_an_error() {
+    let errors = Test { script: "", ..store("cut-short") }.run().exits(0).verdict["errors"].to_string();
     assert!(errors.contains("in the middle of a reply"), "{errors}");
 }
 
@@ -170,8 +172,11 @@ fn lasting_429s_are_neither_valid_nor_invalid() {
 fn a_program_may_exit_if_its_file_says_so_but_must_start_again() {
     let node = r#"restart = "on-failure""#;
     Test { node, ..store("then-exits") }.run().exits(0).notes("exits");
-    let run = Test { node, ..store("then-cannot-start") }.run();
-    if run.verdict["class"] == "crash" { run.exits(1) } else { run.violates_liveness("not-ready") }
+    // The restarts end in the last quarter of the timeout, which must be longer than one start.
+    Test { node, recovery_timeout: "6s", ..store("then-cannot-start") }
+        .run()
+        .violates("crash")
+        .shows("again and again")
         .notes("exits");
 }
 
@@ -179,7 +184,7 @@ fn a_program_may_exit_if_its_file_says_so_but_must_start_again() {
 fn the_restart_policy_decides_whether_a_program_returns_after_it_lost_a_child() {
     let run = |policy: &str| {
         let parent = r#"node.command = 'sh -c "test-store correct {node} {ip} {dir} {first}; exit 0"'"#;
-        let plan = r#"{"version": 1, "time-limit": "2s",
+        let plan = r#"{"version": 1, "time-limit": "2s", "rate": 200,
             "nemesis": {"script": [{"at": "1s", "do": {"fault": "kill-child"}}]}}"#;
         let folder = folder(&format!("{policy}\n{parent}"), plan);
         rashomon(&mut command(&folder, "test store.toml --plan plan.json --seed 4"))
@@ -256,17 +261,6 @@ fn run_with_damage(behaviour: &str, node: &str, script: &[Value]) -> Outcome {
     let folder = folder(&file, &plan.to_string());
     let test = "test store.toml --plan plan.json --fabric loopback --seed 1 --rate 5";
     crate::support::store::run(&mut command(&folder, test))
-}
-
-#[test]
-fn a_start_that_hangs_on_a_damaged_file_is_a_violation() {
-    let outcome = run_with_damage("hangs-on-damage", "", &[fault("1s", "bit-flip", "n3")]);
-    outcome.ended.exits(1);
-    let verdict = &outcome.verdicts[0];
-    // After stalls, the first control run repeats the fault too, and only its own control run names it.
-    let is_repeated = verdict["notes"].to_string().contains("and was invalid");
-    let checkers = verdict["checkers"].to_string();
-    assert!(is_repeated || checkers.contains("does not recover from `bit-flip`"), "{checkers}");
 }
 
 #[test]

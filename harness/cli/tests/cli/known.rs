@@ -55,8 +55,8 @@ fn the_printed_entry_accepts_its_finding_in_every_output() {
 #[test]
 fn a_fresh_cluster_takes_over_after_a_known_crash() {
     let folder = accepted("then-cannot-start");
-    let test =
-        "test store.toml --nemesis kill,pause --nemesis-interval 500ms --time-limit 3s --seed 1 --json";
+    let test = "test store.toml --nemesis kill,pause --nemesis-interval 500ms --time-limit 3s --rate 200 \
+                --seed 1 --json";
     let verdict = expect(&folder, &format!("{test} --out test"), 0, "known");
     assert_eq!(store::list(&verdict["notes"]).filter(|note| note["kind"] == "continued").count(), 3);
     let untested = &verdict["untested_faults"][0];
@@ -75,7 +75,9 @@ fn a_search_needs_a_complete_run_and_stops_at_another_crash() {
     // The crash comes before any baseline, so on a busy machine no control run can confirm it.
     let is_starved = read(&folder, "runs/latest/verdict.json").contains(r#""starved""#);
     assert!(case["vacuous"] == true || is_starved, "{case:#}");
-    let other = expect(&folder, &format!("{search} --set behaviour=segfaults --out other"), 1, "invalid");
+    // The run itself goes on after a crash, since that may turn out to be the known one.
+    let other = format!("{search} --set behaviour=segfaults --time-limit 2s --out other");
+    let other = expect(&folder, &other, 1, "invalid");
     assert_eq!(other["unused_known"][0]["place"], "store.toml:4");
     assert!(read(&folder, "other/index.html").contains(r#"class="gap">not tried"#));
 }

@@ -18,7 +18,7 @@ while read -r line; do
     echo "{\"type\":$reply,\"in_reply_to\":$(field msg_id)}"
 done"#;
 const NODE: &str = "count = 2\ncommand = \"sh -c 'echo up; exec sleep 1000'\"\nready = { log = '^up' }";
-const TEST: &str = "test files.toml --time-limit 1s --rate 20 --concurrency 1";
+const TEST: &str = "test files.toml --time-limit 1s --rate 100 --concurrency 1";
 
 fn system(role: &str) -> TempDir {
     let folder = tempfile::tempdir().unwrap();

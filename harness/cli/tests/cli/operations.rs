@@ -13,7 +13,7 @@ use crate::support::{Ended, command, example, run};
 const TEST: &str = "test store.toml --plan plan.json --fabric loopback --seed 1";
 
 fn plan(time_limit: &str, script: &[Value]) -> String {
-    json!({"version": 1, "time-limit": time_limit, "nemesis": {"script": script}}).to_string()
+    json!({"version": 1, "time-limit": time_limit, "rate": 200, "nemesis": {"script": script}}).to_string()
 }
 
 fn drain() -> Value {
@@ -51,7 +51,9 @@ impl Drop for Background {
 fn shrinking_keeps_the_fault_that_matters() {
     let step = |(at, kind)| json!({"at": at, "do": {"fault": kind}, "for": "200ms"});
     let script = [("200ms", "pause"), ("600ms", "kill")].map(step);
-    let folder = folder("settings.behaviour = 'then-cannot-start'", &plan("1s", &script));
+    // Each halving of the clients would take three more runs.
+    let file = "settings.behaviour = 'then-cannot-start'\ndefaults.concurrency = 1";
+    let folder = folder(file, &plan("1s", &script));
     test(&folder).exits(1);
     run(&folder, "shrink runs/latest --jobs 2 --times 2").exits(0).prints("SHRUNK");
     let path = "runs/latest/shrunk/shrunk-plan.json";
@@ -103,7 +105,7 @@ fn a_custom_fault_must_start_and_heal() {
         let file = format!("recovery-timeout = '2s'\n[faults.drain]\ntimeout = '2s'\n{key} = 'false'");
         let folder = folder(&file, &plan);
         let outcome = store::run(&mut command(&folder, TEST));
-        outcome.ended.exits(2).prints("drain");
+        outcome.ended.exits(2).prints("drain").prints("store.toml:6:").prints(&format!("`{key}`"));
         assert_eq!(outcome.verdicts[0]["problems"][0]["cause"], cause);
     }
 }

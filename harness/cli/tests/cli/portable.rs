@@ -8,8 +8,8 @@ use std::process::Command;
 use crate::support::{Ended, command, store, wait};
 
 const SECRET: &str = "correct-horse";
-const PLAN: &str = r#"{"version": 1, "time-limit": "300ms", "concurrency": 1, "fabric": "loopback",
-    "nemesis": {"script": [{"at": "100ms", "do": {"fault": "kill"}, "for": "50ms"}]}}"#;
+const PLAN: &str = r#"{"version": 1, "time-limit": "300ms", "rate": 200, "concurrency": 1,
+    "fabric": "loopback", "nemesis": {"script": [{"at": "100ms", "do": {"fault": "kill"}, "for": "50ms"}]}}"#;
 const SYSTEM: &str = "
 settings.script = 'start.sh'
 [node]
@@ -63,7 +63,7 @@ fn a_copied_run_replays_and_shrinks_without_the_original_files() {
     fs::write(here.join("tests/kv.toml"), "base = 'redis'").unwrap();
     fs::set_permissions(here.join("copy/system/tests/start.sh"), Permissions::from_mode(0o644)).unwrap();
     run(here, "test --replay copy").exits(1).prints(headline).logs("(contains a private key): tls.pem");
-    run(here, "shrink copy --times 2").exits(0).prints("submit  copy/shrunk/bug-report.md");
+    run(here, "shrink copy --jobs 2 --times 2").exits(0).prints("submit  copy/shrunk/bug-report.md");
     let report = fs::read_to_string(here.join("copy/shrunk/bug-report.md")).unwrap();
     for text in [
         "# store: crash after kill",

@@ -11,7 +11,10 @@ use crate::support::{command, run};
 const TEST: &str = "test store.toml --plan plan.json";
 
 fn folder(overrides: &str, nemesis: &Value) -> TempDir {
-    store::folder(overrides, &json!({"version": 1, "time-limit": "2s", "nemesis": nemesis}).to_string())
+    store::folder(
+        overrides,
+        &json!({"version": 1, "time-limit": "2s", "rate": 100, "nemesis": nemesis}).to_string(),
+    )
 }
 
 fn test(folder: &TempDir, flags: &str) -> Outcome {

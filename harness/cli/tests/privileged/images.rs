@@ -30,7 +30,7 @@ esac"#;
 const CLIENT: &str = r#"
 name = "store"
 workloads = ["read-write"]
-defaults.rate = 40
+defaults.rate = 100
 client.http.base = "http://{ip}:8000"
 client.http.read = { get = "/{key}", value = "/value" }
 client.http.write = { put = "/{key}/{value}", expect = { "/done" = true } }

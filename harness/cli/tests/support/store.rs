@@ -33,8 +33,11 @@ pub(crate) struct Outcome {
 impl Outcome {
     /// Whether the verdict is unknown because the harness measured that the machine was too busy.
     fn was_starved(&self) -> bool {
-        let mut problems = self.verdicts.iter().flat_map(|verdict| list(&verdict["problems"]));
-        self.ended.code == Some(2) && problems.any(|problem| problem["cause"] == json!(Cause::Starved))
+        let mut reasons = self
+            .verdicts
+            .iter()
+            .flat_map(|verdict| list(&verdict["problems"]).chain(list(&verdict["checkers"])));
+        self.ended.code == Some(2) && reasons.any(|reason| reason["cause"] == json!(Cause::Starved))
     }
 }
 

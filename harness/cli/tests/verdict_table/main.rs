@@ -51,7 +51,7 @@ fn main() -> ExitCode {
     let is_whole = env::var_os("RASHOMON_WHOLE_TABLE").is_some();
     let mut arguments = Arguments::from_args();
     // Cells mostly wait, so there are more threads than cores.
-    arguments.test_threads.get_or_insert(if is_whole { 10 } else { 5 });
+    arguments.test_threads.get_or_insert(10);
     let trials = cells(is_whole).into_iter().map(|cell| trial(cell, &arguments));
     libtest_mimic::run(&arguments, trials.collect()).exit_code()
 }

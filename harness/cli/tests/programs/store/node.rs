@@ -151,7 +151,13 @@ impl Node {
                     http::write_reply(stream.get_mut(), &(507, "the key is locked".to_owned()))?;
                     continue;
                 }
-                "cut-short" if value.is_none() && count.is_multiple_of(3) => {
+                // Only once, since each error would slow down the final reads.
+                "not-json" if value.is_none() && count > 2 && fs::create_dir(dir.join("garbled")).is_ok() => {
+                    http::write_reply(stream.get_mut(), &(200, "<html>".to_owned()))?;
+                    continue;
+                }
+                // These requests come after the baseline. Clients retry reads, so only writes show the error.
+                "cut-short" if (220..280).contains(&count) => {
                     return stream.get_mut().write_all(b"HTTP/1.0 200 OK\r\n\r\n{\"val");
                 }
                 _ => {}
@@ -198,7 +204,6 @@ impl Node {
             // Otherwise new writes could replace all lost values before a client reads one.
             ("in-memory" | "no-fsync", true) if self.has_restarted && count < 15 => (507, "warming up"),
             ("garbage", false) if count > 10 => (200, r#"{"value":"@@garbage"}"#),
-            ("not-json", false) if count > 2 => (200, "<html>"),
             _ => return None,
         })
     }
