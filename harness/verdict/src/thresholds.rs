@@ -18,6 +18,9 @@ pub const SUPERVISION_TIME: Duration = Duration::from_mins(1);
 /// A replica may lag for this long even if `settle` is shorter. Few system files declare the lag of an
 /// ordinary asynchronous copy.
 pub const MIN_LAG: Duration = Duration::from_secs(1);
+/// How long reads are repeated until they show an acknowledged write, if no backlog tracks its progress. That
+/// applies to the first write of a run, and to the final reads of a register. It begins after `settle`.
+pub const MAX_REPLICA_LAG: Duration = Duration::from_secs(5);
 /// After this many exits in a row without serving a request, a node stays down. One or two may be due to a
 /// dependency that is not up yet.
 pub const MAX_FAILED_STARTS: usize = 3;
@@ -67,6 +70,9 @@ pub const SLOW_DIVISOR: u64 = 4;
 /// A signal must have failed for the timeout divided by this, so that one brief failure after the timeout is
 /// not reported. For the same reason, a delay must be that long to explain a missed timeout.
 pub const TIMEOUT_DIVISOR: u32 = 4;
+/// The same for a final read. With very many keys, these reads continue long after the timeout, and a single
+/// key may still need a failover then.
+pub const FINAL_READ_DIVISOR: u32 = 2;
 /// A run waits for a decision for this multiple of the sum of the recovery timeout and the settle time. The
 /// evidence of a failure may begin only at the first timeout.
 pub const MAX_TIMEOUTS: u32 = 2;
@@ -94,6 +100,9 @@ pub const BLOCKED: Duration = Duration::from_millis(500);
 pub const NOTICED_FACTOR: f64 = 2.0;
 /// So many further errors may be chance, if requests also fail without a fault. Otherwise one error may be.
 pub const CHANCE_ERRORS: f64 = 4.0;
+/// The assumed number of packets of a rare heartbeat. A test command that runs longer than the measurement of
+/// the idle traffic may coincide with a heartbeat that the measurement has missed.
+pub const HEARTBEAT_PACKETS: f64 = 10.0;
 
 // When the machine may explain a failure.
 

@@ -15,6 +15,7 @@ use rashomon_nemesis::{Attempt, FaultCommand, FaultScheduler, planned};
 use rashomon_plan::Plan;
 use rashomon_results::Ended;
 use rashomon_verdict::recovery::RecoveryFacts;
+use rashomon_verdict::thresholds::MAX_REPLICA_LAG;
 use rashomon_verdict::{Failure, Incident, OtherCause};
 use rashomon_workloads::Workload;
 
@@ -380,9 +381,8 @@ impl<'a> Interpreter<'a> {
 
     /// For how long a final read is repeated while its result lacks acknowledged work.
     pub(crate) fn catch_up_time(&self) -> Duration {
-        // For a register, the wait only distinguishes a replica that lags from one that is stuck.
-        const MAX_REPLICA_LAG: Duration = Duration::from_secs(5);
         if self.workload().overwrites() {
+            // For a register, the wait only distinguishes a replica that lags from one that is stuck.
             let lag = if self.nodes().len() > 1 { MAX_REPLICA_LAG } else { Duration::ZERO };
             return lag.min(self.baseline.recovery_timeout);
         }

@@ -6,7 +6,7 @@ use std::time::Duration;
 use rashomon_core::generator::Invocation;
 use rashomon_core::{Fallback, Kind, NodeId, Op, Phase, Time};
 use rashomon_verdict::recovery::{Limits, SampleResult, Signal, Tally, Timeline, judge, limits};
-use rashomon_verdict::thresholds::MAX_FINAL_READ_TIMEOUTS;
+use rashomon_verdict::thresholds::{FINAL_READ_DIVISOR, MAX_FINAL_READ_TIMEOUTS};
 use rashomon_verdict::{Failure, Incident};
 
 use super::{after, evidence, of_operation};
@@ -236,9 +236,7 @@ fn readers(
     let now = run.now();
     let mut readers = BTreeMap::new();
     let timeout = run.baseline().recovery_timeout;
-    // With very many keys, reads continue long after the recovery timeout. A single key may still need a
-    // failover then, so failures must last half a timeout to count.
-    let limits = Limits { min_failure: timeout / 2, ..limits(timeout, Duration::ZERO) };
+    let limits = Limits { min_failure: timeout / FINAL_READ_DIVISOR, ..limits(timeout, Duration::ZERO) };
     let optional_passes = if by_node.len() == 1 { passes - 1 } else { 0 };
     for (node, reads) in by_node {
         let clients = (reads.len() / READS_PER_CLIENT).min(max_clients).max(1);

@@ -5,20 +5,18 @@
 //! holds for the reply which says that a key does not exist.
 
 use std::collections::BTreeMap;
-use std::time::Duration;
 
 use rashomon_core::generator::Invocation;
 use rashomon_core::rpc::{MISSING, PENDING};
 use rashomon_core::{Anomaly, Outcome, Value};
 use rashomon_verdict::Failure;
+use rashomon_verdict::thresholds::MAX_REPLICA_LAG;
 
 use super::evidence::{described, request_line};
 use crate::interpreter::{Fallible, Interpreter, InterpreterError, Report, Step, TICK, clients, serving};
 
 /// The system file counts as wrong after this many deferred replies to one operation.
 const MAX_MALFORMED: usize = 5;
-/// For how long, in addition to `settle`, reads may fail to show the first acknowledged write.
-const FIRST_MATCH: Duration = Duration::from_secs(5);
 
 const MISSING_KEY_ADVICE: &str = "The key had no value yet, so the result must be null. For HTTP, add \
                                   `missing-if` to [client.http], as in: missing-if = { \"/value\" = \"\" }";
@@ -159,7 +157,7 @@ pub(crate) fn await_first_match(run: &mut Interpreter<'_>) -> Step {
         let Outcome::Ok(_, reply) = &outcome else { break };
         let (reason, limit) = match [PENDING, MISSING].map(|name| reply.get(name).and_then(Value::as_str)) {
             [Some(reason), _] => (reason, timeout),
-            [_, Some(reason)] => (reason, FIRST_MATCH),
+            [_, Some(reason)] => (reason, MAX_REPLICA_LAG),
             [None, None] => {
                 if has_result(&outcome) && run.workload().response(&read, reply).is_ok() {
                     run.record_match(&read.f, true);
@@ -177,7 +175,7 @@ pub(crate) fn await_first_match(run: &mut Interpreter<'_>) -> Step {
                  reply:   {reason}\nIf the program needs more time, raise `settle`."
             )).into());
         }
-        if waited >= FIRST_MATCH && !has_warned {
+        if waited >= MAX_REPLICA_LAG && !has_warned {
             has_warned = true;
             run.report(Report::Warning(format!("`{}` does not show the first write yet: {reason}", read.f)));
         }

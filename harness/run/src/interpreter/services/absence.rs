@@ -185,4 +185,20 @@ mod tests {
         assert!(!samples(40, 1, 300).are_worse_than(clean));
         assert!(Samples { streak: 9, ..samples(9, 9, 10) }.are_worse_than(samples(9, 3, 10)));
     }
+
+    #[test]
+    fn twice_the_usual_errors_and_four_more_may_be_chance() {
+        let samples = |total, errors| Samples { total, errors, ..Samples::default() };
+        for (total, allowed) in [(100, 14), (200, 24)] {
+            assert!(!samples(total, allowed).are_worse_than(samples(100, 5)));
+            assert!(samples(total, allowed + 1).are_worse_than(samples(100, 5)));
+        }
+    }
+
+    #[test]
+    fn a_request_is_blocked_if_it_takes_half_a_second_longer_than_ever() {
+        let slowest = |millis| Samples { slowest: Duration::from_millis(millis), ..Samples::default() };
+        assert!(!slowest(600).are_worse_than(slowest(100)));
+        assert!(slowest(601).are_worse_than(slowest(100)));
+    }
 }

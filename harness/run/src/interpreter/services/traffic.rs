@@ -7,14 +7,11 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use rashomon_core::{Link, NodeId, Roles, TestCommand};
-use rashomon_verdict::thresholds::NOTICED_FACTOR;
+use rashomon_verdict::thresholds::{HEARTBEAT_PACKETS, NOTICED_FACTOR};
 
 /// The traffic of the idle system is measured for as long as `verify` takes, within these bounds.
 pub(crate) const MIN_IDLE_TIME: Duration = Duration::from_secs(2);
 pub(crate) const MAX_IDLE_TIME: Duration = Duration::from_secs(30);
-/// The assumed number of packets of a rare heartbeat. A command that runs longer than the idle measurement
-/// may coincide with a heartbeat that the measurement has missed.
-const HEARTBEAT: f64 = 10.0;
 
 #[derive(Debug, Default)]
 pub(crate) struct TestTraffic {
@@ -86,7 +83,7 @@ impl Traffic {
 
     /// Whether these nodes have sent much more than in the `idle` system.
     fn reaches(&self, nodes: &[NodeId], idle: &Traffic) -> bool {
-        let unseen = if self.time > idle.time { HEARTBEAT / idle.time.as_secs_f64() } else { 0.0 };
+        let unseen = if self.time > idle.time { HEARTBEAT_PACKETS / idle.time.as_secs_f64() } else { 0.0 };
         self.rates.iter().any(|(link, rate)| {
             nodes.contains(&link.from) && *rate > idle.rate(*link) * NOTICED_FACTOR + unseen
         })
@@ -105,5 +102,9 @@ mod tests {
         let reaches = |test: Traffic, idle| test.reaches(&[NodeId(1)], &idle);
         assert!(reaches(traffic(0.5, 20), traffic(0.0, 20)) && reaches(traffic(50.0, 20), traffic(5.0, 2)));
         assert!(!reaches(traffic(0.7, 20), traffic(0.5, 20)) && !reaches(traffic(0.5, 20), traffic(0.0, 2)));
+        assert!(
+            reaches(traffic(10.1, 20), traffic(5.0, 20)) && !reaches(traffic(10.0, 20), traffic(5.0, 20))
+        );
+        assert!(reaches(traffic(5.1, 20), traffic(0.0, 2)) && !reaches(traffic(5.0, 20), traffic(0.0, 2)));
     }
 }
