@@ -35,6 +35,9 @@ mod health;
 pub mod scenarios;
 pub mod shell;
 
+#[cfg(all(test, feature = "live"))]
+mod fixtures;
+
 use std::time::Duration;
 
 use rashomon_core::{NodeId, WorldError};

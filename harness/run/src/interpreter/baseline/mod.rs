@@ -7,6 +7,9 @@
 
 mod writes;
 
+#[cfg(all(test, feature = "live"))]
+mod tests;
+
 use std::collections::BTreeMap;
 use std::time::Duration;
 

@@ -74,7 +74,7 @@ impl Interpreter<'_> {
     }
 
     /// Lets `load` and the clients make new work after a check, for the next fault to hit.
-    fn resume_work(&mut self) -> Step {
+    pub(super) fn resume_work(&mut self) -> Step {
         self.with_tests(Suite::resume_load)?;
         let end = self.deadline(self.now(), REFILL_TIME);
         while !end.has_passed(self.now())

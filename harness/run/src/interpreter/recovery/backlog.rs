@@ -25,9 +25,6 @@ const MAX_PAUSE: Duration = Duration::from_secs(1);
 
 #[derive(Debug, Default)]
 pub(super) struct BacklogReader {
-    /// Whether the backlog has made no progress for the recovery timeout. Clients then pause, so that the
-    /// system gets its `settle` time without new work.
-    is_settling: bool,
     /// When the first write after the fault was acknowledged.
     first_write: Option<Time>,
     thread: Option<usize>,
@@ -41,14 +38,6 @@ pub(super) struct BacklogReader {
 }
 
 impl BacklogReader {
-    pub(super) fn is_settling(&self) -> bool {
-        self.is_settling
-    }
-
-    pub(super) fn end_settling(&mut self) {
-        self.is_settling = false;
-    }
-
     pub(super) fn is_abandoned(&self) -> bool {
         self.is_abandoned
     }
@@ -99,7 +88,7 @@ impl BacklogReader {
         });
         // Pause the clients only if the backlog alone is pending. If requests still fail, they are the
         // better evidence, so clients must keep sending them.
-        self.is_settling = !must_drain && is_serving && progress >= Progress::Overdue;
+        open.is_settling = is_serving && progress >= Progress::Overdue;
         for &node in nodes {
             if backlog.canary().is_none_or(|canary| !canary.nodes.contains(&node)) {
                 timeline.add(&Signal::BacklogAt(node), now..now, SampleResult::Ok);

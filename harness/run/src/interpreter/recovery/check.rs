@@ -10,13 +10,11 @@
 //! If requests, health checks or nodes fail again, `OpenRequests` and `CatchUp` return to `Service`. A failed
 //! recovery ends the timeline, and so the check, in any stage.
 
-use std::time::Duration;
-
 use rand::RngExt;
 use rashomon_core::generator::Invocation;
 use rashomon_core::{ClientConnection, Deadline, Fallback, TestCommand, Time};
 use rashomon_verdict::recovery::{SampleResult, Signal, Tally};
-use rashomon_verdict::thresholds::LONG_RECOVERY;
+use rashomon_verdict::thresholds::{LONG_RECOVERY, SAMPLING_TIME};
 
 use super::backlog::choose_canary;
 use super::stale::StaleRead;
@@ -25,9 +23,6 @@ use crate::interpreter::Completed;
 use crate::interpreter::baseline::Baseline;
 use crate::interpreter::clients::{Clients, Request};
 use crate::interpreter::user_tests::WARM_UP_PASSES;
-
-/// A check waits this long for a new write, and reads it for `settle` plus this long.
-const WATCH_TIME: Duration = Duration::from_secs(2);
 
 pub(super) struct Check {
     stage: CheckStage,
@@ -104,7 +99,6 @@ impl Recovery<'_> {
     /// Ends the check, and lets the clients go on.
     pub(crate) fn end_check(&mut self, has_passed: bool) {
         let check = self.check.take().expect("a check has begun");
-        self.backlog.end_settling();
         self.interrupted.end_check();
         if let Some(open) = &mut self.open {
             open.timeline.awaited = None;
@@ -135,9 +129,7 @@ impl Recovery<'_> {
                 self.wait(now)
             }
             CheckStage::Service => self.enter(CheckStage::OpenRequests(now)),
-            CheckStage::OpenRequests(served)
-                if has_requests && clients.pool.has_open_request(healed..served) =>
-            {
+            CheckStage::OpenRequests(served) if clients.pool.has_open_request(healed..served) => {
                 self.wait(now)
             }
             CheckStage::OpenRequests(_) if self.check().pausing == Pausing::Never => {
@@ -215,10 +207,10 @@ impl Recovery<'_> {
         match (written, self.stale.next()) {
             (Some(backlog), Some(stale)) => {
                 let read = Invocation { key: backlog.newest_key(), ..stale.read.clone() };
-                let until = self.clock.deadline(now, self.stale.max_lag + WATCH_TIME);
+                let until = self.clock.deadline(now, self.stale.max_lag + SAMPLING_TIME);
                 self.enter(CheckStage::NewWriteReads { read, until })
             }
-            _ if self.clock.active(since..now) < WATCH_TIME => vec![Command::Wait(POLL)],
+            _ if self.clock.active(since..now) < SAMPLING_TIME => vec![Command::Wait(POLL)],
             _ => self.begin_catch_up(now),
         }
     }
@@ -299,9 +291,6 @@ impl Recovery<'_> {
     /// Moves to another stage, which needs no command.
     fn enter(&mut self, stage: CheckStage) -> Vec<Command> {
         self.check().stage = stage;
-        if self.check().holds_clients() {
-            self.backlog.end_settling();
-        }
         Vec::new()
     }
 

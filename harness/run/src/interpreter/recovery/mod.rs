@@ -24,6 +24,9 @@ mod interrupted;
 mod stale;
 mod log;
 
+#[cfg(all(test, feature = "live"))]
+mod tests;
+
 use std::collections::BTreeSet;
 use std::time::Duration;
 
@@ -230,7 +233,8 @@ impl<'a> Recovery<'a> {
 
     /// Whether clients must send no new work.
     pub(super) fn holds_clients(&self) -> bool {
-        self.backlog.is_settling() || self.check.as_ref().is_some_and(Check::holds_clients)
+        self.open.as_ref().is_some_and(|open| open.is_settling)
+            || self.check.as_ref().is_some_and(Check::holds_clients)
     }
 
     /// Whether clients may use another mix than the usual one, because no samples are needed now. That is so
@@ -319,7 +323,6 @@ impl<'a> Recovery<'a> {
     }
 
     fn end_timeline(&mut self) -> Option<EndedTimeline> {
-        self.backlog.end_settling();
         let open = self.open.take()?;
         self.interrupted.observe_end(&open.timeline);
         open.end(self.is_enforced() || self.check.is_some())

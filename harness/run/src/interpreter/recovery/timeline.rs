@@ -34,6 +34,9 @@ pub(super) struct OpenTimeline {
     pub(super) judgement: Option<Judgement>,
     /// When a check last ended.
     pub(super) checked: Time,
+    /// Whether the backlog has made no progress for the recovery timeout. Clients then pause, so that the
+    /// system gets its `settle` time without new work.
+    pub(super) is_settling: bool,
     judgement_due: Time,
     last_errors: BTreeMap<Signal, LastError>,
 }
@@ -86,6 +89,7 @@ impl OpenTimeline {
             timeline,
             judgement: None,
             checked: Time::ZERO,
+            is_settling: false,
             judgement_due: Time::ZERO,
             last_errors: BTreeMap::new(),
         }
@@ -99,7 +103,7 @@ impl OpenTimeline {
     pub(super) fn add_request(&mut self, signal: &Signal, completed: &Completed, result: SampleResult) {
         let Completed { open, op, .. } = completed;
         self.timeline.add(signal, open.invoked..op.time, result);
-        if result != SampleResult::Ok && self.has(signal) {
+        if result != SampleResult::Ok {
             let mut op = op.clone();
             op.error = op.error.or_else(|| Some(open.hidden_error.as_ref()?.text.clone()));
             if let Signal::OperationAt(_, node) = signal {

@@ -5,6 +5,8 @@ mod measurements;
 mod mixes;
 #[cfg(feature = "live")]
 mod programs;
+#[cfg(feature = "live")]
+mod recovery;
 
 use std::cell::Cell;
 use std::collections::{BTreeMap, BTreeSet};
@@ -16,7 +18,8 @@ use rashomon_core::generator::Keys;
 use rashomon_core::rpc::Body;
 use rashomon_core::{
     ActiveClock, Call, Cause, Counter, Disruption, Event as WorldEvent, FaultId, Impact, Inspection,
-    Instrumentation, Kind, Link, Op, Outcome, Problem, Stall, StallSource, Stalls, Usage, Value, WorldError,
+    Instrumentation, Kind, Link, Op, Outcome, Problem, Stall, StallSource, Stalls, TestCommand, TestFailure,
+    Usage, UserTests, Value, WorldError,
 };
 use rashomon_plan::Faults as FaultFlags;
 use rashomon_results::ScheduleEvent::{self, Healed, Injected, Intent};
@@ -47,6 +50,8 @@ struct FakeWorld {
     log: Vec<String>,
     /// The number of faults so far.
     injected: Rc<Cell<u32>>,
+    /// The number of nodes that do not run.
+    down: usize,
     healable: bool,
     /// Whether all faults take effect, and not only the first.
     has_effects: bool,
@@ -65,6 +70,7 @@ impl FakeWorld {
             calls: Vec::new(),
             log: Vec::new(),
             injected: Rc::default(),
+            down: 0,
             healable: true,
             has_effects: false,
             answered_at: Time::ZERO,
@@ -118,7 +124,7 @@ impl World for FakeWorld {
     }
 
     fn running(&self) -> Vec<NodeId> {
-        self.nodes.clone()
+        self.nodes[self.down..].to_vec()
     }
 
     fn poll(&mut self, until: Time) -> Option<WorldEvent> {
@@ -142,6 +148,23 @@ impl World for FakeWorld {
 
     fn inspection(&mut self) -> Result<&mut dyn Inspection, WorldError> {
         Ok(self)
+    }
+
+    fn user_tests(&mut self) -> Result<&mut dyn UserTests, WorldError> {
+        Ok(self)
+    }
+}
+
+/// Every command passes at once.
+impl UserTests for FakeWorld {
+    fn start_test(&mut self, _command: TestCommand) -> Result<(), WorldError> {
+        Ok(())
+    }
+
+    fn interrupt_test(&mut self) {}
+
+    fn test_result(&mut self) -> Option<Result<(), TestFailure>> {
+        Some(Ok(()))
     }
 }
 

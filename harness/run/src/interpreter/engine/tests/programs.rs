@@ -6,11 +6,11 @@ use std::time::Duration;
 
 use rand::RngExt;
 use rashomon_core::{Call, ClientConnection, Outcome, Reason, ReasonKind, Seed, Time, Value};
-use rashomon_plan::{Faults, Plan, parse};
 use rashomon_results::{RunVerdict, Status};
 use serde_json::json;
 
 use super::{FakeWorld, Options, interpret_with, verdict};
+use crate::interpreter::fixtures::program;
 
 const MS: Duration = Duration::from_millis(1);
 const TIMEOUT: Duration = Duration::from_secs(1);
@@ -35,22 +35,7 @@ pub(super) fn run_settling_program(
     fields: &str,
     mut answer: impl FnMut(Time, u32, &Call) -> (Duration, Outcome) + 'static,
 ) -> RunVerdict {
-    let file = tempfile::Builder::new().suffix(".toml").tempfile().unwrap();
-    let text = format!(
-        "name = 'fake'
-        nodes = 1
-        workloads = ['{workload}']
-        recovery-timeout = '20s'
-        settle = '{settle}'
-        node = {{ command = 'true', ready = {{ log = 'ready' }} }}
-        [client.stdio]"
-    );
-    std::fs::write(&file, text).unwrap();
-    let text =
-        format!(r#"{{"version":1,"system":"{}","fabric":"loopback",{fields}}}"#, file.path().display());
-    let faults = Faults { machine: crate::LOCAL_MACHINE, ..Faults::default() };
-    crate::register_systems();
-    let plan = Plan::assemble(parse("test", &text).unwrap(), None, None, faults, 1).unwrap();
+    let plan = program(workload, &format!("recovery-timeout = '20s'\nsettle = '{settle}'"), fields);
     let mut world = FakeWorld::new(|_, _| None);
     let injected = Rc::clone(&world.injected);
     world.answer = Box::new(move |now, call| Some(answer(now, injected.get(), call)));
@@ -60,7 +45,7 @@ pub(super) fn run_settling_program(
     verdict(&interpret_with(&plan, &mut world, workload.as_mut(), Options::default()).0)
 }
 
-fn reply(call: &Call, field: &str, value: Value) -> Outcome {
+pub(super) fn reply(call: &Call, field: &str, value: Value) -> Outcome {
     let kind = json!(format!("{}_ok", call.body["type"].as_str().unwrap()));
     Outcome::Ok(call.nodes[0], [("type".to_owned(), kind), (field.to_owned(), value)].into_iter().collect())
 }
@@ -74,7 +59,7 @@ fn serve_record(call: &Call) -> Outcome {
 }
 
 #[track_caller]
-fn assert_verdict(verdict: &RunVerdict, status: Status, text: &str) {
+pub(super) fn assert_verdict(verdict: &RunVerdict, status: Status, text: &str) {
     let details = format!("{:?} {:?} {:?}", verdict.checkers, verdict.problems, verdict.notes);
     assert_eq!(verdict.status, status, "{details}");
     assert!(details.contains(text), "{details}");
