@@ -35,7 +35,8 @@ mod health;
 pub mod scenarios;
 pub mod shell;
 
-#[cfg(all(test, feature = "live"))]
+#[cfg(test)]
+#[cfg(feature = "live")]
 mod fixtures;
 
 use std::time::Duration;

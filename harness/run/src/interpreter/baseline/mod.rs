@@ -7,7 +7,8 @@
 
 mod writes;
 
-#[cfg(all(test, feature = "live"))]
+#[cfg(test)]
+#[cfg(feature = "live")]
 mod tests;
 
 use std::collections::BTreeMap;

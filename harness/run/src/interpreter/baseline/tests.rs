@@ -85,7 +85,7 @@ fn some_errors_get_five_seconds_to_become_rarer_and_many_get_the_whole_timeout()
     for (one_in, limit) in [(20, 5_000), (3, 20_000)] {
         for (millis, is_complete) in [(limit - 1, false), (limit, true)] {
             let mut baseline = before_faults();
-            sample(&mut baseline, writes(100, millis, |number| number % one_in == 0));
+            sample(&mut baseline, writes(100, millis, |number| number.is_multiple_of(one_in)));
             assert_eq!(baseline.is_complete(), is_complete, "one in {one_in} at {millis} ms");
         }
     }
@@ -192,4 +192,11 @@ fn a_key_is_unwritten_until_a_write_to_it_is_acknowledged() {
     assert_eq!([99, 100].map(|millis| baseline.writes.had_key(Some(&first), at(millis))), [false, true]);
     baseline.forget_warm_up();
     assert!(!baseline.writes.has_any());
+}
+
+#[test]
+fn a_baseline_without_requests_shows_nothing() {
+    let mut baseline = before_faults();
+    baseline.close();
+    assert!(!baseline.has_ended_with_requests());
 }

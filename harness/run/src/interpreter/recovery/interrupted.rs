@@ -75,7 +75,7 @@ impl InterruptedWrites {
             Some(timeline) => !timeline.faults.is_empty(),
             None => self.timeline_end.is_some_and(|end| open.invoked <= end),
         };
-        if open.is_read || !may_have_met_fault {
+        if !may_have_met_fault {
             return;
         }
         let is_covered = |(other, _): &(Invocation, _)| workload.covers(&open.invocation, other);

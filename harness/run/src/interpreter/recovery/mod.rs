@@ -24,7 +24,8 @@ mod interrupted;
 mod stale;
 mod log;
 
-#[cfg(all(test, feature = "live"))]
+#[cfg(test)]
+#[cfg(feature = "live")]
 mod tests;
 
 use std::collections::BTreeSet;

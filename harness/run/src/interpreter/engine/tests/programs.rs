@@ -10,11 +10,10 @@ use rashomon_results::{RunVerdict, Status};
 use serde_json::json;
 
 use super::{FakeWorld, Options, interpret_with, verdict};
-use crate::interpreter::fixtures::program;
+use crate::interpreter::fixtures::{NO_FAULTS, program};
 
 const MS: Duration = Duration::from_millis(1);
 const TIMEOUT: Duration = Duration::from_secs(1);
-const NO_FAULTS: &str = r#""time-limit":"8s","rate":50,"nemesis":{"kinds":[]}"#;
 const ONE_KILL: &str = r#""time-limit":"8s","rate":50,
     "nemesis":{"script":[{"at":"1s","for":"1s","do":{"fault":"kill"}}]}"#;
 
@@ -331,4 +330,55 @@ fn final_reads_slow_down_for_a_server_that_sheds_load() {
         (MS, if recent.len() > 50 { Outcome::Fail("status 503".into()) } else { serve_record(call) })
     });
     assert_verdict(&verdict, Status::Valid, "final reads succeeded");
+}
+
+#[test]
+fn a_backend_that_starts_late_does_not_hide_its_failure_after_a_fault() {
+    let mut count = 0;
+    // The first hundred requests are over long before the backend is up.
+    let verdict = run_program("records", &ONE_KILL.replace("50", "100"), move |now, faults, call| {
+        count += 1;
+        let is_down = now < Time::ZERO + MS * 3000 || faults > 0;
+        (MS, if is_down && count % 6 == 0 { Outcome::Fail("status 502".into()) } else { serve_record(call) })
+    });
+    assert_verdict(&verdict, Status::Invalid, "slow-recovery");
+}
+
+#[test]
+fn a_later_restart_does_not_hide_a_replica_that_has_lagged_since_a_fault() {
+    let plan = r#""time-limit":"18s","rate":20,"nemesis":{"script":[
+        {"at":"1s","for":"1s","do":{"fault":"kill"}},{"at":"12s","for":"1s","do":{"fault":"kill"}}]}"#;
+    let mut rng = Seed(1).rng();
+    let mut written = BTreeMap::new();
+    let verdict = run_program("records", plan, move |now, faults, call| {
+        if !call.read_only {
+            written.insert(call.body["value"].as_i64(), now);
+        } else if faults == 1 && rng.random_bool(0.5) && now < written[&call.body["id"].as_i64()] + MS * 4000
+        {
+            return (MS, reply(call, "value", Value::Null));
+        }
+        (MS, serve_record(call))
+    });
+    assert_verdict(&verdict, Status::Unknown, "lacked a write that had been visible");
+}
+
+#[test]
+fn reads_of_the_backlog_do_not_overload_a_server_with_one_worker() {
+    let plan = r#""time-limit":"40s","rate":1,"concurrency":10,
+        "nemesis":{"script":[{"at":"10s","for":"1s","do":{"fault":"kill"}}]}"#;
+    let mut idle_at = Time::ZERO;
+    let mut visible = BTreeMap::new();
+    let verdict = run_program("records", plan, move |now, faults, call| {
+        idle_at = idle_at.max(now) + MS * if call.read_only { 500 } else { 100 };
+        if !call.read_only {
+            visible.insert(call.body["value"].as_i64(), now + MS * 5000 * faults);
+        }
+        let is_missing = call.read_only && now < visible[&call.body["id"].as_i64()];
+        match idle_at.since(now) {
+            wait if wait >= TIMEOUT => (TIMEOUT, Outcome::Fail("timed out".into())),
+            wait if is_missing => (wait, reply(call, "value", Value::Null)),
+            wait => (wait, serve_record(call)),
+        }
+    });
+    assert_verdict(&verdict, Status::Valid, "a new write");
 }

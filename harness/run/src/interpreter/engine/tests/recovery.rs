@@ -10,9 +10,9 @@ use serde_json::json;
 use super::programs::{assert_verdict, reply};
 use super::*;
 use crate::interpreter::fixtures::{
-    KILLS, NO_FAULTS, TIMEOUTS, at, failed_start, program, program_with_roles, read, workload,
+    KILLS, NO_FAULTS, TIMEOUTS, at, failed_start, frozen, program, program_with_roles, read, workload, write,
 };
-use crate::interpreter::recovery::{Pausing, Status, Verify};
+use crate::interpreter::recovery::{Pausing, Requests, Status, Verify};
 use crate::interpreter::{Completed, Halt};
 use crate::progress::Event;
 
@@ -156,7 +156,7 @@ impl Observer for Loss {
     }
 
     fn provisional_anomalies(&self) -> Vec<Op> {
-        Vec::from_iter((self.now < self.until).then(|| crate::interpreter::fixtures::write(0).op))
+        Vec::from_iter((self.now < self.until).then(|| write(0).op))
     }
 }
 
@@ -228,6 +228,16 @@ fn a_recovery_that_fails_after_a_crash_is_only_its_consequence() {
 }
 
 #[test]
+fn the_time_of_a_failed_recovery_is_kept_if_a_standstill_may_have_delayed_it() {
+    for (clock, is_starved) in [(frozen(500..2_000), true), (ActiveClock::default(), false)] {
+        let plan = program("set", "recovery-timeout = '2s'", LATE_KILL);
+        let mut run = after_fault(new_run(plan, FakeWorld { clock, ..broken_server() }));
+        assert!(run.check_trial().is_ok());
+        assert_eq!(run.starved_recovery().map(|span| span.end), is_starved.then_some(run.now()));
+    }
+}
+
+#[test]
 fn the_timeout_begins_when_the_kubelet_has_started_all_nodes_that_have_not_crashed() {
     for (awaits_kubelet, down, crashed, healed) in
         [(true, 0, 0, 0), (true, 1, 0, 5_000), (true, 1, 1, 0), (true, 2, 1, 5_000), (false, 1, 0, 0)]
@@ -237,7 +247,7 @@ fn the_timeout_begins_when_the_kubelet_has_started_all_nodes_that_have_not_crash
         run.policy.awaits_kubelet = awaits_kubelet;
         (1..=crashed).for_each(|node| run.reporter.add_crashed(NodeId(node)));
         // This timeline has no fault, like that of the check at the end of a run.
-        run.open_timeline(crate::interpreter::recovery::Requests::Window).unwrap();
+        run.open_timeline(Requests::Window).unwrap();
         run.world.poll(at(5_000));
         run.sample_nodes();
         assert_eq!(run.recovery.timeline().unwrap().healed, at(healed));

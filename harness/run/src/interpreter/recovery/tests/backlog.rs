@@ -95,6 +95,19 @@ fn each_replica_must_show_a_new_write_within_the_timeout_and_settle() {
     }
 }
 
+#[test]
+fn a_recovery_waits_for_each_replica_until_it_has_shown_the_canary() {
+    let mut parts = with_replicas().after_fault();
+    parts.track(&write(0).at(2_100));
+    parts.read_backlog(2_100);
+    for (node, millis, pending) in [(N1, 3_000, Some(Signal::BacklogAt(N2))), (N2, 4_000, None)] {
+        parts.track(&read(0).on(node).at(millis).with_value([1]));
+        parts.read_backlog(millis);
+        parts.serve(millis);
+        assert_eq!(parts.pending(), pending);
+    }
+}
+
 /// Acknowledges a write, and returns the key of the write that every node must then show.
 fn canary_after(parts: &mut Parts, request: &Completed) -> Option<String> {
     parts.track(request);

@@ -1,8 +1,8 @@
 //! The new writes to keys on which a fault has interrupted a write.
 
 use rashomon_core::ReasonKind::{Declined, Unavailable};
+use rashomon_core::Value;
 use rashomon_core::generator::Invocation;
-use rashomon_core::{Kind, Value};
 
 use super::*;
 use crate::interpreter::fixtures::answered;
@@ -42,9 +42,7 @@ fn only_a_write_with_an_unknown_outcome_after_a_fault_is_interrupted() {
     let mut parts = Parts::new();
     parts.interrupt(0);
     let mut parts = parts.under_fault();
-    let mut unanswered = read(1).failing(TimedOut);
-    unanswered.op.kind = Kind::Info;
-    for request in [unanswered, write(2).failing(Unavailable), write(3)] {
+    for request in [read(1).failing(TimedOut), write(2).failing(Unavailable), write(3)] {
         parts.sample(&request);
     }
     assert!(!parts.recovery.has_interrupted_writes());

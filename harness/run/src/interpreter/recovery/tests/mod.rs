@@ -239,7 +239,9 @@ fn a_node_must_be_ready_and_back_unless_it_restarts_as_planned() {
     ] {
         let mut parts = Parts::new().after_fault();
         parts.serve(3_000);
-        exits.iter().for_each(|exit| parts.recovery.observe_exit(exit));
+        for exit in &exits {
+            parts.recovery.observe_exit(exit);
+        }
         parts.recovery.observe_nodes(at(4_000), Some(at(HEALED)), ready, |_| is_back);
         parts.recovery.judge();
         assert_eq!(parts.pending(), (!has_recovered).then_some(Signal::Ready(N1)));
@@ -256,4 +258,15 @@ fn readiness_is_sampled_when_it_changes_and_while_a_recovery_lacks_it() {
     let samples = &recovery.timeline().unwrap().series(&Signal::Ready(N1)).unwrap().samples;
     let times: Vec<Time> = samples.iter().map(|sample| sample.start).collect();
     assert_eq!(times, [INJECTED, HEALED, 3_000, 4_000].map(at));
+}
+
+#[test]
+fn the_evidence_of_an_outage_is_its_last_error() {
+    let mut parts = Parts::new().after_fault();
+    for key in 2..=22 {
+        parts.sample(&read(key).at(u64::from(key) * 1_000).failing(TimedOut));
+    }
+    parts.sample(&read(0).during(INJECTED..22_000));
+    let last_error = parts.judge(22_000).unwrap().last_error;
+    assert!(matches!(last_error, Some(LastError::Request(error)) if error.1.key.as_deref() == Some("22")));
 }
