@@ -41,7 +41,8 @@ pub const MAX_BASELINE_ERRORS: f64 = 0.25;
 /// An operation is reliable if at most this share of its requests failed or was redirected in the baseline.
 /// With a leader or shards, that share is at least about a half.
 pub const MAX_UNRELIABLE_SHARE: f64 = 0.1;
-/// How often a baseline begins again because of stalls. A machine that stalls a third time will not calm down.
+/// How often a baseline begins again because of stalls. A machine that stalls a third time will not calm
+/// down.
 pub const MAX_STALLED_BASELINES: u32 = 2;
 
 // The evidence of a recovery.
@@ -55,8 +56,8 @@ pub const ERROR_FACTOR: f64 = 1.5;
 /// A share of errors that is too small to matter. It lets a program without errors in its baseline have one
 /// now and then.
 pub const ERROR_MARGIN: f64 = 0.02;
-/// The number of requests from which a share of errors or of stale answers is computed. If one in eight fails,
-/// so many successes in a row have a probability of 0.5%.
+/// The number of requests from which a share of errors or of stale answers is computed. If one in eight
+/// fails, so many successes in a row have a probability of 0.5%.
 pub const WINDOW: u64 = 40;
 /// The same for the command `verify`, once it has failed. One run may take a minute.
 pub const VERIFY_WINDOW: u64 = 10;
@@ -76,8 +77,8 @@ pub const FINAL_READ_DIVISOR: u32 = 2;
 /// A run waits for a decision for this multiple of the sum of the recovery timeout and the settle time. The
 /// evidence of a failure may begin only at the first timeout.
 pub const MAX_TIMEOUTS: u32 = 2;
-/// A fault on a timer may interrupt a recovery for this long. After that, it waits for a recovery check, since
-/// it could repair the system and hide a failure.
+/// A fault on a timer may interrupt a recovery for this long. After that, it waits for a recovery check,
+/// since it could repair the system and hide a failure.
 pub const LONG_RECOVERY: Duration = Duration::from_secs(10);
 /// The final reads end if no key has been finished for this many recovery timeouts. Reads can succeed without
 /// finishing, for example if a queue never becomes empty.
@@ -106,8 +107,8 @@ pub const HEARTBEAT_PACKETS: f64 = 10.0;
 
 // When the machine may explain a failure.
 
-/// A span is *starved* if stalls have taken at least this share of it. The timers of the system then run twice
-/// as fast as its work.
+/// A span is *starved* if stalls have taken at least this share of it. The timers of the system then run
+/// twice as fast as its work.
 pub const STARVED_SHARE: f64 = 0.5;
 /// The shortest span that can be starved. Any machine loses half of a few milliseconds now and then.
 pub const STARVED_SPAN: Duration = Duration::from_secs(1);

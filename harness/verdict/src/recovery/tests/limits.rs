@@ -25,8 +25,8 @@ fn empty() -> Timeline {
     Timeline::new(Time::ZERO, limits(seconds(20), Duration::ZERO))
 }
 
-/// Adds a signal with one character for each `step`: `.` is a success, `x` an error, `d` a declined write, and
-/// a space no sample.
+/// Adds a signal with one character for each `step`: `.` is a success, `x` an error, `d` a declined write,
+/// and a space no sample.
 fn add(mut timeline: Timeline, signal: &Signal, step: Duration, results: &str) -> Timeline {
     timeline.require(signal.clone(), CLEAN);
     for (position, symbol) in (0..).zip(results.chars()) {

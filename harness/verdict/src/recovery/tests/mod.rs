@@ -1,4 +1,5 @@
-//! Tests of the rules on hand-written, generated and recorded timelines, and of the outcomes of failed recoveries.
+//! Tests of the rules on hand-written, generated and recorded timelines, and of the outcomes of failed
+//! recoveries.
 
 mod baseline;
 mod limits;
