@@ -4,11 +4,14 @@ use std::cell::Cell;
 
 use rashomon_checkers::collections::set::Set;
 use rashomon_checkers::generate::{HistoryConfig, HistoryKind, Violation};
+use rashomon_checkers::isolation::Isolated;
 use rashomon_checkers::linearizable::Linearizable;
 use rashomon_checkers::linearizable::models::Register;
 use rashomon_checkers::notation::history;
 use rashomon_checkers::{Budget, Checker, Job, SingleThread, Workers};
 use rashomon_core::{History, Op, Process, Seed, Validity};
+
+use crate::transactions::transactions;
 
 /// A register checker that uses only the general search.
 fn search_only() -> Linearizable<Register> {
@@ -35,6 +38,23 @@ fn a_timeout_is_unknown_and_names_the_candidates() {
     assert!(verdict.stats["configurations"].as_u64() > Some(1000), "{verdict:?}");
     assert!(!verdict.stats["window"]["ops"].as_array().unwrap().is_empty());
     assert!(verdict.summary.contains("1 of 1 keys undecided"), "{}", verdict.summary);
+}
+
+#[test]
+fn a_timeout_names_the_blocking_operation_and_counts_the_other_candidates_and_keys() {
+    let config = HistoryConfig { operations: 3000, clients: 60, open_per_mille: 5, seed: Seed(1) };
+    let easy = history("900000 invoke read key=easy\n900000 ok read key=easy");
+    let history =
+        History::new([config.history(HistoryKind::Register, None).ops(), easy.ops()].concat()).unwrap();
+    let checks = Cell::new(0);
+    let expired = || checks.replace(checks.get() + 1) > 5;
+    let verdict = search_only().check(&history, &Budget::new(usize::MAX, &expired));
+    assert!(verdict.summary.ends_with(" 1 of 2 keys undecided"), "{}", verdict.summary);
+    let window = &verdict.stats["window"];
+    let stuck = history.op(window["stuck"].as_u64().unwrap()).unwrap();
+    assert_eq!(window["farthest"], history.partner_of(stuck).unwrap().index);
+    let unnamed = window["ops"].as_array().unwrap().len() - 8;
+    assert!(verdict.unknown[1].ends_with(&format!(" and {unnamed} more")), "{verdict:?}");
 }
 
 #[test]
@@ -220,4 +240,10 @@ fn the_verdict_does_not_depend_on_the_workers() {
         assert_eq!(in_order.valid, Validity::Invalid);
         assert_eq!(in_order, verdict(&ReverseOrder));
     }
+}
+
+#[test]
+fn the_sort_of_transactions_does_not_wait_for_another_job() {
+    let budget = Budget::unlimited().with_workers(&ReverseOrder);
+    assert_eq!(Isolated::lists().check(&transactions("0 ok x+1 x=1"), &budget).valid, Validity::Valid);
 }

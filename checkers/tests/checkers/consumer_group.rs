@@ -31,6 +31,16 @@ fn commit(process: u8, first: u8, last: u8) -> String {
     format!("{process} invoke commit {value}\n{process} ok commit {value}\n")
 }
 
+fn subscribe(process: u8, generation: u8, next: u8) -> String {
+    let value = format!("{{\"generation\":{generation},\"offsets\":{{\"k\":{next}}}}}");
+    format!("{process} invoke subscribe\n{process} ok subscribe {value}\n")
+}
+
+/// A poll from an offset. Final polls have the generation `null`.
+fn poll_from(generation: &str, from: u8, messages: &str) -> String {
+    poll(9, messages).replace("[\"poll\",1]", &format!("[\"poll\",{generation},{{\"k\":{from}}}]"))
+}
+
 #[test]
 fn members_process_every_message_once() {
     let sent = send(0, 0, 7) + &send(0, 1, 8) + &send(0, 2, 9);
@@ -55,6 +65,30 @@ fn polls_that_never_return_a_message() {
     ] {
         assert_unknown(GROUP, &text, "no message was processed");
     }
+}
+
+#[test]
+fn final_polls_that_reach_the_end_must_have_returned_every_message() {
+    let text = subscribe(1, 1, 0) + &send(0, 0, 7) + &send(0, 1, 8) + &commit(1, 0, 0);
+    let text = text + &poll_from("null", 0, "[[0,7]]");
+    assert_valid(GROUP, &text);
+    assert_valid(GROUP, &(text.clone() + &poll_from("1", 1, "[]")));
+    assert_valid(GROUP, &(text.clone() + &poll_from("null", 1, "[[1,8]]") + &poll_from("null", 2, "[]")));
+    assert_unknown(GROUP, &(text + &poll_from("null", 1, "[]")), "1 acknowledged messages were never polled");
+}
+
+#[test]
+fn without_faults_every_log_with_messages_must_get_a_member() {
+    let text =
+        send(0, 0, 7) + &commit(1, 0, 0) + &poll_from("null", 0, "[[0,7]]") + &poll_from("null", 1, "[]");
+    assert_unknown(GROUP, &text, "no `subscribe` has ever returned the log k");
+    assert_valid(GROUP, &(subscribe(1, 1, 0) + &text));
+    assert_valid(GROUP, &format!("nemesis info kill\n{text}"));
+}
+
+#[test]
+fn two_messages_at_one_offset_are_one_anomaly() {
+    assert_invalid(GROUP, &(send(0, 0, 7) + &send(0, 0, 8)), &[("inconsistent-offsets", &[0, 1, 2, 3])]);
 }
 
 #[test]
@@ -87,6 +121,28 @@ fn fenced_message() {
     assert_invalid(GROUP, &text, &[("fenced-message", &[2, 3, 6, 7])]);
     // The message may have been sent before its process was fenced.
     assert_valid(GROUP, &(before + &after.replace("[0,8]", "[1,8]") + &poll(2, "[[0,7],[1,8]]") + &group));
+}
+
+#[test]
+fn a_new_process_gets_a_higher_epoch() {
+    let processed = send(2, 0, 7) + &commit(3, 0, 0);
+    assert_valid(GROUP, &(init(0, 1) + &init(1, 2) + &processed));
+    for earlier in [2, 3] {
+        assert_invalid(
+            GROUP,
+            &(init(0, earlier) + &init(1, 2) + &processed),
+            &[("wrong-epoch", &[0, 1, 2, 3])],
+        );
+    }
+}
+
+#[test]
+fn a_member_resumes_right_after_the_last_commit() {
+    let committed = send(0, 0, 7) + &commit(1, 0, 0);
+    assert_valid(GROUP, &(committed.clone() + &subscribe(1, 1, 1)));
+    assert_invalid(GROUP, &(committed.clone() + &subscribe(1, 1, 0)), &[("wrong-offset", &[2, 3, 4, 5])]);
+    assert_invalid(GROUP, &(committed.clone() + &subscribe(1, 1, 2)), &[("wrong-offset", &[4, 5])]);
+    assert_invalid(GROUP, &(subscribe(1, 1, 1) + &committed), &[("wrong-offset", &[0, 1])]);
 }
 
 #[test]

@@ -11,11 +11,11 @@ use crate::cases::cases;
 use crate::transactions::{generated_lists, op, transactions};
 use crate::witnesses::assert_can_be_drawn;
 
-fn check(text: &str) -> Verdict {
+pub(crate) fn check(text: &str) -> Verdict {
     Isolated::lists().check(&transactions(text), &Budget::unlimited())
 }
 
-fn level_state(verdict: &Verdict, level: &str) -> String {
+pub(crate) fn level_state(verdict: &Verdict, level: &str) -> String {
     let level: Level = level.parse().unwrap();
     let word = &verdict.stats["levels"][level.isolation.name()][level.order.name()];
     word.as_str().unwrap().to_owned()
@@ -29,7 +29,7 @@ fn names(verdict: &Verdict) -> Vec<&str> {
 
 /// The history has exactly these anomalies. The level `holds` holds, if one is given, and the level
 /// `violated` is violated.
-fn assert_anomalies(anomalies: &[&str], holds: &str, violated: &str, text: &str) -> Verdict {
+pub(crate) fn assert_anomalies(anomalies: &[&str], holds: &str, violated: &str, text: &str) -> Verdict {
     let verdict = check(text);
     assert_eq!(names(&verdict), anomalies, "{text}\n{verdict:#?}");
     assert_eq!(verdict.valid, Validity::Invalid, "{text}");

@@ -15,7 +15,7 @@ use serde_json::json;
 use crate::cases::cases;
 use crate::transactions::{generated_lists, transactions};
 
-fn jsonl(history: &History) -> String {
+pub(crate) fn jsonl(history: &History) -> String {
     let lines = history.ops().iter().map(|op| serde_json::to_string(op).unwrap() + "\n");
     format!("{HEADER}\n{}", lines.collect::<String>())
 }

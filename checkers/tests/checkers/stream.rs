@@ -2,6 +2,9 @@
 //! definitions.
 
 use proptest::prelude::*;
+use rashomon_checkers::by_name;
+use rashomon_checkers::notation::history;
+use rashomon_core::figure::Figures;
 use rashomon_core::{Class, Validity};
 use serde_json::json;
 
@@ -13,7 +16,7 @@ use Entry::{Count, Late, Window};
 
 /// An id in the output, with its count or the end of its window. The key of a record is its id modulo 2.
 #[derive(Clone, Copy, Debug, PartialEq)]
-enum Entry {
+pub(crate) enum Entry {
     Count(u64, u64),
     Window(u64, u64),
     Late(u64),
@@ -32,7 +35,7 @@ const LAST: u64 = 9;
 const RIGHT: [Entry; 3] = [Count(1, 1), Count(LAST, 2), Window(1, 100)];
 
 /// A record in a partition of its own.
-fn emit(id: u64, time: u64, outcome: &str) -> String {
+pub(crate) fn emit(id: u64, time: u64, outcome: &str) -> String {
     emit_to(id, id, time, outcome)
 }
 
@@ -45,7 +48,7 @@ fn emit_to(partition: u64, id: u64, time: u64, outcome: &str) -> String {
 
 /// A read of the output that returns `entries`. With `pass` 1, it is a read at the end of the run, which must
 /// be complete.
-fn read(pass: u64, cursor: usize, entries: &[Entry]) -> String {
+pub(crate) fn read(pass: u64, cursor: usize, entries: &[Entry]) -> String {
     let mut page = json!({"cursor": cursor + entries.len(), "counts": [], "windows": [], "late": []});
     for entry in entries {
         let (list, value) = match *entry {
@@ -157,6 +160,79 @@ fn outcomes_decide_what_is_due() {
     assert_valid("stream", &(emit(1, 5, "fail") + &input() + &emit(1, 7, "fail") + &reread(&RIGHT)));
     assert_invalid("stream", &with("info", &[Late(2)]), &[("lost", &[6, 7, 8, 9])]);
     assert_invalid("stream", &(emit(LAST, 100, "fail") + &reread(&[])), &[("stuck", &[0, 1])]);
+}
+
+#[test]
+fn a_record_that_may_arrive_after_the_last_one_needs_no_window() {
+    let (perhaps, counted) = (emit(2, 0, "info") + &input(), reread(&[&RIGHT[..], &[Count(2, 1)]].concat()));
+    assert_valid("stream", &(perhaps.clone() + &counted));
+    assert_valid("stream", &(perhaps + &reread(&RIGHT) + &read(0, 3, &[Count(2, 1), Late(2)])));
+    assert_invalid("stream", &(input() + &emit(2, 0, "ok") + &counted), &[("lost", &[4, 5, 8, 9])]);
+    assert_unknown("stream", &(input() + &reread(&RIGHT) + &emit(2, 0, "ok")), "not read to its end");
+}
+
+#[test]
+fn the_counts_of_a_key_have_no_gap_at_the_end() {
+    let text = emit(3, 0, "info") + &input() + &reread(&[Count(1, 1), Count(LAST, 3), Window(1, 100)]);
+    assert_invalid("stream", &text, &[("lost", &[6, 7, 8, 9])]);
+}
+
+#[test]
+fn an_entry_has_the_key_of_its_record() {
+    for (right, wrong) in [("[1,1,1]", "[0,1,1]"), ("[1,100,", "[0,100,")] {
+        let text = input() + &reread(&RIGHT).replace(right, wrong);
+        assert_invalid("stream", &text, &[("phantom", &[0, 1, 4, 5])]);
+    }
+}
+
+#[test]
+fn a_record_in_the_output_shows_that_earlier_records_of_its_partition_were_processed() {
+    let rest = read(0, 0, &[Count(2, 1)]) + &emit(3, 0, "ok") + &read(0, 1, &[Count(3, 1), Count(1, 2)]);
+    let text = emit_to(0, 1, 0, "ok") + &emit_to(0, 2, 0, "ok") + &rest;
+    assert_invalid("stream", &text, &[("wrong-count", &[0, 1, 4, 5, 6, 7, 8, 9])]);
+    let concurrent = text.replace("1 ok emit\n", "").replace("2 ok emit\n", "1 ok emit\n2 ok emit\n");
+    assert_unknown("stream", &concurrent, "not read to its end");
+}
+
+#[test]
+fn an_anomaly_says_what_is_wrong_with_an_entry() {
+    let sent = [1, 3, 5].map(|id| emit_to(0, id, 100, "ok")).concat();
+    let cases: [(&[Entry], _); 4] = [
+        (
+            &[Count(3, 1)],
+            "record 3 is counted as number 1 of key 1, but its partition has 1 with that key before it",
+        ),
+        (
+            &[Count(3, 1), Count(1, 2), Count(5, 3)],
+            "record 3 is counted as number 1 of key 1, but it came after record 1, which has a higher number",
+        ),
+        (&[Late(1), Late(1)], "the output says twice that record 1 is late"),
+        (
+            &[Window(1, 200), Late(1)],
+            "record 1 is in the output twice: it is in the window of key 1 that ends at 200, and also late",
+        ),
+    ];
+    for (entries, because) in cases {
+        assert_eq!(check("stream", &(sent.clone() + &read(0, 0, entries))).anomalies[0].because, because);
+    }
+}
+
+#[test]
+fn a_duplicate_is_two_entries_of_one_pass() {
+    let [first, _, window] = RIGHT;
+    let twice = read(0, 0, &[first]).repeat(2) + &read(0, 1, &[first]);
+    assert_invalid("stream", &(input() + &twice), &[("duplicate", &[6, 7, 8, 9])]);
+    let skipping = read(0, 0, &[first]) + &read(0, 1, &[window]).replace(r#""cursor":2"#, r#""cursor":3"#);
+    let text = input() + &skipping + &read(0, 0, &RIGHT) + &read(0, 0, &[first]);
+    assert_invalid("stream", &text, &[("retracted", &[6, 7, 8, 9])]);
+}
+
+#[test]
+fn the_delay_of_a_record_ends_at_the_first_reply_with_its_count() {
+    let text = input() + &read(0, 0, &RIGHT) + &reread(&RIGHT);
+    let mut figures = Figures::default();
+    by_name("stream").unwrap().figures(&history(&text), &check("stream", &text), &mut figures);
+    assert_eq!(figures.values("output delay"), [5.0, 3.0]);
 }
 
 #[test]

@@ -10,6 +10,7 @@ use rashomon_core::history::Pair;
 use rashomon_core::{History, Kind, Process, Validity, Value, Verdict};
 
 use crate::histories::{apply_to_register, cases, choices, observe, random_results, register};
+use crate::verdicts::{assert_anomaly, assert_invalid, assert_unknown, check};
 
 /// One operation: the value that it must read, the value that it writes, and whether it certainly took
 /// effect.
@@ -327,4 +328,32 @@ fn repeated_values_and_exhausted_budgets_are_unknown() {
 fn dirty_read() {
     let verdict = check_sequential("0 invoke write 1\n0 fail write 1\n1 invoke read\n1 ok read 1");
     assert_eq!((verdict.valid, verdict.anomalies[0].name.as_str()), (Validity::Invalid, "dirty-read"));
+}
+
+#[test]
+fn the_first_read_of_a_value_that_was_never_written_is_reported() {
+    // Only a failed write of the same value would make it a dirty read.
+    let text = "0 invoke write 1 key=x\n0 ok write 1 key=x\n0 invoke write 2 key=y\n0 fail write 2 key=y\n\
+                1 invoke read key=y\n1 ok read 7 key=y\n1 invoke read key=x\n1 ok read 8 key=x";
+    let because = "process 1's read -> 7 (op 4), but no operation wrote that value";
+    assert_anomaly(&check("session-guarantees", text), "garbage-read", &[4, 5], because);
+}
+
+#[test]
+fn the_last_read_of_a_cycle_is_the_impossible_operation() {
+    let text = "0 invoke write 1\n0 ok write 1\n0 invoke read\n0 ok read 1\n\
+                0 invoke write 2\n0 ok write 2\n0 invoke read\n0 ok read 1";
+    let cycle: (_, &[u64]) = ("read-your-writes+monotonic-writes", &[0, 1, 4, 5, 6, 7]);
+    assert_eq!(assert_invalid("session-guarantees", text, &[cycle]).anomalies[0].details["illegal"], 6);
+}
+
+#[test]
+fn a_value_that_is_written_again_is_named() {
+    let text = |value: &str| {
+        format!(
+            "0 invoke write 1\n0 ok write 1\n0 invoke read\n0 ok read 1\n0 invoke write {value}\n0 ok write"
+        )
+    };
+    assert_unknown("session-guarantees", &text("1"), "op 4: a value was written again");
+    assert_unknown("session-guarantees", &text("null"), "op 4: the initial value was written again");
 }
