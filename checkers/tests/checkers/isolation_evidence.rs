@@ -100,6 +100,13 @@ fn a_level_is_violated_only_if_every_order_of_unread_appends_violates_it() {
 }
 
 #[test]
+fn appends_that_have_a_legal_order_are_no_part_of_an_anomaly() {
+    let skew = "\n--\n4 ok a= b+1 c+1\n5 ok b= a+1 c+2";
+    let verdict = check_level("snapshot-isolation", &(long_write_skew(["w+1", "w+2"], 0) + skew));
+    assert_eq!(verdict.anomalies[0].events, [5, 6, 7, 8]);
+}
+
+#[test]
 fn with_very_many_unread_appends_only_the_first_order_is_tried() {
     let verdict = |both| check_level("strong-snapshot-isolation", &long_write_skew(both, 450));
     assert_eq!(verdict(["", ""]).valid, Validity::Valid);

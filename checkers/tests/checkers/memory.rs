@@ -8,7 +8,6 @@ use serde_json::json;
 
 use crate::isolation_streams::jsonl;
 use crate::stream::{Entry, emit, read};
-use crate::transactions::transactions;
 
 /// The number of items in each history.
 const ITEMS: u64 = 100;
@@ -48,9 +47,6 @@ fn a_checker_that_runs_out_of_memory_while_it_reads_names_itself() {
 fn an_item_costs_about_this_many_bytes() {
     let all: Vec<u64> = (0..ITEMS).collect();
     let late: Vec<Entry> = (0..ITEMS).map(Entry::Late).collect();
-    let lists = |micro_ops: &str| transactions(&format!("0 ok {micro_ops}"));
-    let ten = "x=0,1,2,3,4,5,6,7,8,9";
-    let (shrinking, other_order) = (format!("{ten} x=0 "), format!("0 ok {ten}\n--\n"));
     for (checker, item, bytes, history) in [
         ("stats", "latency", 16, history(&"0 invoke read\n0 ok read\n".repeat(100))),
         ("set", "element of a read", 4, history(&format!("0 invoke read\n0 ok read {}", json!(all)))),
@@ -58,11 +54,6 @@ fn an_item_costs_about_this_many_bytes() {
         ("stream", "refused record", 27, history(&each(|id| emit(id, 0, "fail")))),
         ("stream", "entry", 99, history(&read(0, 0, &late))),
         ("stream", "page", 194, history(&each(|id| read(0, id as usize, &[Entry::Late(id)])))),
-        ("list-append", "append", 56, lists(&each(|value| format!("x+{value} ")))),
-        ("list-append", "key", 108, lists(&each(|key| format!("k{key}= ")))),
-        ("list-append", "garbage element", 11, lists(&format!("x={}", each(|value| format!("{value},"))))),
-        ("list-append", "inconsistent read", 97, lists(&shrinking.repeat(50))),
-        ("list-append", "incompatible read", 278, lists(&format!("x=1\n--\n{}", other_order.repeat(100)))),
     ] {
         let budgets = [bytes * ITEMS * 9 / 10, bytes * ITEMS * 11 / 10];
         assert_eq!(budgets.map(|bytes| fits(checker, &history, bytes)), [false, true], "{checker}: {item}");

@@ -248,3 +248,43 @@ impl VersionOrders {
         }
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::VersionOrders;
+    use crate::isolation::accesses::{Objects, Write};
+    use crate::isolation::micro_ops::{Argument, MicroOp, MicroOpBuffer, Verb};
+
+    const TEN: [u32; 10] = [0, 1, 2, 3, 4, 5, 6, 7, 8, 9];
+
+    /// Adds a read of a transaction that may have appended an element before.
+    fn read(orders: &mut VersionOrders, key: u32, appended: Option<u32>, elements: &[u32]) {
+        let append = appended.map(|own| MicroOp { verb: Verb::Append, key, argument: Argument::Value(own) });
+        let read = MicroOp { verb: Verb::Read, key, argument: Argument::List(0, elements.len() as u32) };
+        let list: Vec<MicroOp> = append.into_iter().chain([read]).collect();
+        let (length, buffer) = (list.len(), MicroOpBuffer { list, elements: elements.to_vec() });
+        orders.read(0, buffer.slice(0..length), length - 1, &mut []);
+    }
+
+    /// The estimate for each of 100 items. It depends on the layout of types and on the growth of hash
+    /// tables, so it may be off by a tenth.
+    #[track_caller]
+    fn assert_bytes(expected: usize, writes: usize, add: impl Fn(&mut VersionOrders, u32)) {
+        let mut orders = VersionOrders::default();
+        (0..100).for_each(|item| add(&mut orders, item));
+        let bytes = orders.bytes(writes) / 100;
+        assert!(bytes.abs_diff(expected) <= expected / 10, "{bytes} bytes");
+    }
+
+    #[test]
+    fn appends_keys_and_anomalies_cost_about_this_many_bytes() {
+        assert_bytes(33, 100, |orders, value| {
+            orders.write(Write { number: value, transaction: 0, key: 0, value });
+        });
+        assert_bytes(71, 0, |orders, key| read(orders, key, None, &[]));
+        // An element without an append, an inconsistent read, and an incompatible read.
+        assert_bytes(16, 0, |orders, last| read(orders, 0, None, &(0..=last).collect::<Vec<_>>()));
+        assert_bytes(156, 0, |orders, _| read(orders, 0, Some(99), &TEN));
+        assert_bytes(99, 0, |orders, item| read(orders, 0, None, if item == 0 { &[99] } else { &TEN }));
+    }
+}
