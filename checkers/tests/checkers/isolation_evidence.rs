@@ -72,10 +72,11 @@ fn an_unknown_level_has_its_reason() {
     assert_eq!(untimed.unknown, [reason]);
     assert_eq!(level_state(&untimed, "strong-session-serializable"), "holds");
 
-    let verdict = check_level("read-uncommitted", "0 ok x+1\n1 ok x+2\n--\n2 ok x=1,2\n3 ok x=2,1");
     let reason = "it is unknown whether read-uncommitted holds: reads contradict each other, so the order of \
                   appends is unknown";
-    assert_eq!(verdict.unknown, [reason]);
+    for text in ["0 ok x+1\n1 ok x+2\n--\n2 ok x=1,2\n3 ok x=2,1", "0 ok x+1 x+2\n1 ok x=2,1"] {
+        assert_eq!(check_level("read-uncommitted", text).unknown, [reason], "{text}");
+    }
 }
 
 /// Write skew that depends on real time. The first two transactions also run the micro-ops `both`. Before the

@@ -91,3 +91,16 @@ fn a_failed_cas_needs_no_search_if_another_value_was_there() {
         assert_eq!(verdict.stats["methods"], json!({"register-monitor": 1}), "{text}");
     }
 }
+
+#[test]
+fn pending_cas_operations_do_not_explain_each_other() {
+    let text = "1 invoke cas [1,2]\n2 invoke cas [2,1]\n".to_owned() + &ok("read", "1");
+    assert_eq!(check(Register::cas(), &text).valid, Validity::Invalid);
+}
+
+#[test]
+fn only_one_of_two_concurrent_writes_can_be_read_after_both() {
+    let writes = "1 invoke write 1\n2 invoke write 2\n1 ok write 1\n2 ok write 2\n";
+    let verdict = check(Register::cas(), &format!("{writes}{}{}", ok("read", "1"), ok("read", "2")));
+    assert_eq!(verdict.valid, Validity::Invalid, "{verdict:?}");
+}

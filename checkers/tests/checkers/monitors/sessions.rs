@@ -357,3 +357,14 @@ fn a_value_that_is_written_again_is_named() {
     assert_unknown("session-guarantees", &text("1"), "op 4: a value was written again");
     assert_unknown("session-guarantees", &text("null"), "op 4: the initial value was written again");
 }
+
+#[test]
+fn a_cas_of_unknown_outcome_that_took_effect_follows_the_value_that_it_replaced() {
+    let text = "0 invoke write 1\n0 ok write 1\n1 invoke cas [1,2]\n1 info cas [1,2]\n\
+                2 invoke read\n2 ok read 2\n2 invoke read\n2 ok read 1";
+    assert_invalid(
+        "session-guarantees",
+        text,
+        &[("monotonic-reads+writes-follow-reads", &[2, 3, 4, 5, 6, 7])],
+    );
+}
