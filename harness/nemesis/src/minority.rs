@@ -52,6 +52,18 @@ mod tests {
     use crate::tests::fixtures::{ids, peers};
 
     #[test]
+    fn half_of_the_nodes_are_no_minority() {
+        for (count, is_allowed) in [(4, false), (5, true)] {
+            let nodes = &NodeId::first(count);
+            let roles = &Roles::assign(&[RoleInfo::new("store", "")], nodes).unwrap();
+            let cluster =
+                &Cluster { nodes, roles, running: nodes, leader: None, group_leaders: &[], source: None };
+            let kill_two = Disruption::Kill { nodes: nodes[..2].to_vec() };
+            assert_eq!(leaves_majority(&kill_two, [], nodes, cluster), is_allowed, "{count} nodes");
+        }
+    }
+
+    #[test]
     fn active_faults_starting_nodes_and_roles_count() {
         let nodes = &NodeId::first(6);
         let roles =
