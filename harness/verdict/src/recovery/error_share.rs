@@ -70,18 +70,23 @@ pub(super) fn judge(timeline: &Timeline, series: &Series) -> State {
 }
 
 /// When the last node or operation that was down after the fault came back. Until then, errors are expected.
+///
+/// A node may go down again, by an exit that is judged itself. The errors of that restart must not make a few
+/// later ones look like more than chance.
 pub(super) fn service_start(timeline: &Timeline) -> Time {
     let back = |series: &Series| {
         let mut samples = series.samples.iter().filter(|sample| sample.start >= timeline.healed);
-        if !samples.next()?.result.is_error() {
+        if let Signal::Ready(_) = series.signal {
+            let pairs = samples.clone().zip(samples.skip(1));
+            let returns = pairs.filter(|(down, up)| down.result.is_error() && up.result == SampleResult::Ok);
+            return returns.map(|(_, up)| up.start).max();
+        }
+        if !series.signal.is_of_requests() || !samples.next()?.result.is_error() {
             return None;
         }
         samples.find(|sample| sample.result == SampleResult::Ok).map(|sample| sample.start)
     };
-    (timeline.series.iter())
-        .filter(|series| series.signal.is_of_requests() || matches!(series.signal, Signal::Ready(_)))
-        .filter_map(back)
-        .fold(timeline.healed, Time::max)
+    timeline.series.iter().filter_map(back).fold(timeline.healed, Time::max)
 }
 
 /// The minimum number of results over which the error rate of this signal is measured.
