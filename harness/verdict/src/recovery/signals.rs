@@ -25,10 +25,11 @@ impl SignalBaseline {
         self.of(&Signal::Requests).total
     }
 
-    /// Whether any request has failed, or was passed on to another node.
+    /// Whether any request or health check has failed, or a request was passed on to another node.
     pub fn has_errors(&self) -> bool {
         self.0.iter().any(|(signal, results)| {
-            matches!(signal, Signal::Requests | Signal::OperationAt(..)) && results.errors > 0
+            matches!(signal, Signal::Requests | Signal::OperationAt(..) | Signal::Health(_))
+                && results.errors > 0
         })
     }
 
