@@ -45,7 +45,7 @@ fn a_starved_run_ends_within_any_budget() {
 
 #[test]
 fn only_a_recovery_check_may_overrun_and_the_verdict_says_so() {
-    let outcome = within(20, Program::with_flaw(Flaw::NeverReconnects), KILL_DB).run();
+    let outcome = within(20, Program::with_flaw(Flaw::NEVER_RECONNECTS), KILL_DB).run();
     assert!(
         outcome.elapsed > seconds(20) && has_note(&outcome, NoteKind::Budget, "recovery check"),
         "{outcome}"

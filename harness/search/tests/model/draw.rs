@@ -12,6 +12,41 @@ use crate::program::{Flaw, Layout, Program, Traits, Workload, millis, seconds};
 use crate::scenario::Scenario;
 use crate::system_file::{REQUEST_TIMEOUT, roles};
 
+/// For each flaw, the sizes that can make a program invalid. Most are just beyond a limit.
+pub(crate) fn harmful_flaws() -> Vec<Vec<Flaw>> {
+    let mut flaws = vec![
+        [seconds(22), seconds(24), seconds(27), Duration::MAX].map(Flaw::ReconnectsLate).to_vec(),
+        [2, 4, 6, 8].map(|one_in| Flaw::BrokenPool { one_in }).to_vec(),
+        [1010, 1100, 60_000].map(millis).map(Flaw::HangingRequests).to_vec(),
+        [50, 60, 75, 100].map(|percent| Flaw::FlappingHealth { percent }).to_vec(),
+        [3, 11, 21, 22, 25].map(seconds).map(Flaw::LateExit).to_vec(),
+    ];
+    let without_size = [
+        Flaw::LosesWrites,
+        Flaw::LockedKey,
+        Flaw::StuckWorker,
+        Flaw::StuckReplica,
+        Flaw::StaleReads,
+        Flaw::CrashesAtRestart,
+        Flaw::HangsAtRestart,
+        Flaw::NeedsMonotonicClock,
+        Flaw::DropsJob,
+    ];
+    flaws.extend(without_size.map(|flaw| vec![flaw]));
+    flaws
+}
+
+/// For each flaw with a size, the sizes that can be harmless. Most are just within a limit.
+pub(crate) fn harmless_flaws() -> Vec<Vec<Flaw>> {
+    vec![
+        [12_000, 18_000, 19_500].map(millis).map(Flaw::ReconnectsLate).to_vec(),
+        [100, 60, 50].map(|one_in| Flaw::BrokenPool { one_in }).to_vec(),
+        [800, 990].map(millis).map(Flaw::HangingRequests).to_vec(),
+        [10, 20, 25].map(|percent| Flaw::FlappingHealth { percent }).to_vec(),
+        [9, 18, 19, 20].map(seconds).map(Flaw::LateExit).to_vec(),
+    ]
+}
+
 /// A scenario for a program with this flaw, or for a correct one.
 pub(crate) fn scenario(flaw: Option<Flaw>) -> impl Strategy<Value = Scenario> {
     (select(designs(flaw)), select(&[10, 5, 3, 20][..])).prop_flat_map(move |((layout, workload), rate)| {
@@ -19,7 +54,12 @@ pub(crate) fn scenario(flaw: Option<Flaw>) -> impl Strategy<Value = Scenario> {
         let command = (sometimes((20..120_u64).prop_map(|time| Some(seconds(time)))), sometimes(Just(true)));
         (traits(rate).boxed(), faults(layout, flaw).boxed(), load, command).prop_map(
             move |(traits, faults, (seed, clients), (budget, keep_going))| Scenario {
-                program: Program { layout, workload, traits: without_overload(traits, clients), flaw },
+                program: Program {
+                    layout,
+                    workload,
+                    traits: fit(without_overload(traits, clients), flaw),
+                    flaw,
+                },
                 plan: format!("seed = {seed}\nrate = {rate}\nconcurrency = {clients}\n{faults}"),
                 budget,
                 keep_going,
@@ -35,6 +75,18 @@ pub(crate) fn scenario(flaw: Option<Flaw>) -> impl Strategy<Value = Scenario> {
 fn without_overload(traits: Traits, clients: u32) -> Traits {
     let available = REQUEST_TIMEOUT.saturating_sub(traits.latency + millis(25));
     Traits { service_time: traits.service_time.min(available / clients), ..traits }
+}
+
+/// Changes the traits that would keep a flaw with a size from reaching its limit.
+fn fit(traits: Traits, flaw: Option<Flaw>) -> Traits {
+    let stays_up = Traits { exits_without_database: false, ..traits };
+    match flaw {
+        Some(Flaw::ReconnectsLate(_) | Flaw::BrokenPool { .. } | Flaw::HangingRequests(_)) => stays_up,
+        Some(Flaw::FlappingHealth { .. }) => Traits { health_checks: true, ..stays_up },
+        // Two slow starts so long after a fault would be a failed recovery.
+        Some(Flaw::LateExit(_)) => Traits { slow_start: Duration::ZERO, ..traits },
+        _ => traits,
+    }
 }
 
 /// Such a scenario with a disturbance.
@@ -71,7 +123,12 @@ fn designs(flaw: Option<Flaw>) -> Vec<(Layout, Workload)> {
     let layouts: &[Layout] = match flaw {
         Some(Flaw::StuckWorker | Flaw::DropsJob) => &[Queue],
         Some(Flaw::StuckReplica | Flaw::StaleReads) => &[Replicas],
-        Some(Flaw::NeverReconnects | Flaw::BrokenPool) => &[Tiers, Balanced, Replicas, Queue],
+        Some(
+            Flaw::ReconnectsLate(_)
+            | Flaw::BrokenPool { .. }
+            | Flaw::HangingRequests(_)
+            | Flaw::FlappingHealth { .. },
+        ) => &[Tiers, Balanced, Replicas, Queue],
         // Most traits belong to queues.
         None => &[Single, Tiers, Balanced, Replicas, Queue, Queue, Queue],
         Some(_) => &[Single, Tiers, Balanced, Replicas, Queue],
@@ -79,6 +136,7 @@ fn designs(flaw: Option<Flaw>) -> Vec<(Layout, Workload)> {
     let workloads: &[Workload] = match flaw {
         Some(Flaw::LockedKey) => &[Set, Register],
         Some(Flaw::LosesWrites | Flaw::DropsJob | Flaw::StaleReads) => &[Set, Records, Register],
+        Some(Flaw::HangingRequests(_)) => &[Set, Records, Register, HomePage],
         _ => &[Set, Set, Records, Records, Register, HomePage, TestsOnly],
     };
     let all = layouts.iter().flat_map(|layout| workloads.iter().map(|workload| (*layout, *workload)));
@@ -156,12 +214,16 @@ fn faults(layout: Layout, flaw: Option<Flaw>) -> impl Strategy<Value = String> {
             format!("{limit}nemesis = {{ kinds = {kinds:?}, adaptive = true, search = {search} }}")
         },
     );
-    // Faults excuse much, so some wrong verdicts need a long run without any. It must also outlast a
-    // cold start by far, or else a large share of its requests really fails.
+    // Much is tolerated after a fault, so some wrong verdicts need a long run without any. It must also
+    // outlast a cold start by far, or else a large share of its requests really fails.
     let calm = (40..90_u64).prop_map(|limit| format!("time-limit = '{limit}s'\nnemesis.kinds = []"));
-    let needs_fault = !matches!(flaw, None | Some(Flaw::DropsJob | Flaw::CrashesWithoutFault));
+    let needs_fault = !matches!(flaw, None | Some(Flaw::DropsJob | Flaw::LateExit(_)));
+    let one_fault = (kinds.clone(), select(roles(layout)))
+        .prop_map(|(kinds, (role, _))| script_text(&[step(1, 2, kinds[0], role)], 32));
+    let needs_long_calm = matches!(flaw, Some(Flaw::LateExit(_)));
     prop_oneof![
         if needs_fault { 1 } else { 8 } => calm,
+        if needs_long_calm { 30 } else { 1 } => one_fault,
         3 => outage_and_repair(layout, trigger),
         5 => kinds.prop_flat_map(move |kinds| script(layout, kinds)),
         3 => timed,

@@ -172,7 +172,7 @@ fn an_outage_of_writes_exceeds_its_limit_although_reads_succeed() {
 }
 
 #[test]
-fn a_clock_fault_does_not_excuse_an_outage_after_a_kill() {
+fn an_outage_after_a_kill_is_a_violation_despite_a_clock_fault() {
     run(Layout::Single, &search(&["clock", "kill"]), |request| {
         request.has_restarted.then_some(Answer::Unavailable("try another node"))
     })
@@ -180,7 +180,7 @@ fn a_clock_fault_does_not_excuse_an_outage_after_a_kill() {
 }
 
 #[test]
-fn a_pause_does_not_excuse_refused_writes_after_a_kill() {
+fn refused_writes_after_a_kill_are_a_violation_despite_a_pause() {
     let plan = "time-limit = '5s'
         nemesis.script = [
             { at = '1s', for = '1500ms', do.fault = 'pause' },
@@ -190,7 +190,7 @@ fn a_pause_does_not_excuse_refused_writes_after_a_kill() {
 }
 
 #[test]
-fn a_pause_does_not_excuse_lost_writes_after_a_kill() {
+fn lost_writes_after_a_kill_are_a_violation_despite_a_pause() {
     let program = Program { layout: Layout::Single, ..Program::with_flaw(Flaw::LosesWrites) };
     Scenario::new(program, &search(&["pause", "kill"])).run().violates(Safety, "lost-element");
 }

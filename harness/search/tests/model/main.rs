@@ -4,6 +4,8 @@
 //! *flaw*. Its system file, its plan, the interpreter, the nemesis and the judge are the real ones. Only the
 //! processes and the clock are simulated.
 //!
+//! Some flaws have a *size*, such as the length of an outage. Below a documented limit, they are harmless.
+//!
 //! A *disturbance*, such as a busy machine or Ctrl-C, may make a verdict unknown, but never wrong.
 //!
 //! The model knows whether its flaw has happened, so it is the oracle. It shares no logic with the judge.
@@ -14,6 +16,7 @@ mod program;
 mod disturbance;
 mod system_file;
 mod oracle;
+mod promises;
 mod cluster;
 mod world;
 mod scenario;
@@ -22,6 +25,7 @@ mod assertions;
 
 mod draw;
 mod property;
+mod limits;
 mod rules;
 mod budget;
 mod health;

@@ -14,11 +14,11 @@ const LASTING: Duration = seconds(11);
 /// How far the flaw of a program has got.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Truth {
-    /// No flaw has happened. The verdict must be valid.
+    /// No flaw has happened, or its size is harmless. The verdict must be valid.
     #[default]
     Correct,
-    /// The flaw has happened, but it was soon repaired, or the clients may be unable to see it. Any verdict
-    /// is right.
+    /// The flaw has happened, but it was soon repaired, its size is at the limit, or the clients may be unable
+    /// to see it. Any verdict is right.
     Hidden,
     /// The flaw has lasted, and a client could see it. The verdict must be invalid.
     Evident,
@@ -32,14 +32,30 @@ pub(crate) enum Visibility {
     /// At the end of a trial or of the run. The damage shows only in some answers, which may come after the
     /// check between two timed faults.
     InChecks,
+    /// Only if the test goes on for long enough. A stall has done the damage, maybe after the last check.
+    Eventually,
+    /// Unless a fault is active at the time limit. The damage ends by itself, and each step at the end of a run
+    /// has a timeout of its own.
+    BeforeEnd,
     /// Requests, health checks or `verify` show the damage whenever they run.
     Always,
+}
+
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+enum Phase {
+    #[default]
+    Calm,
+    Fault,
+    /// The time limit has come during a fault.
+    EndAfterFault,
 }
 
 /// Follows all clusters of a scenario.
 #[derive(Debug, Default)]
 pub(crate) struct Oracle {
     pub(crate) truth: Truth,
+    /// Whether a flaw has happened with a harmless size.
+    pub(crate) has_harmless_flaw: bool,
     /// The processes that are visibly broken now, and for how long each has been so without a fault.
     broken: BTreeMap<NodeId, (Visibility, Duration)>,
     /// The kinds of fault that have hit a request, a message, a write or a clock.
@@ -48,6 +64,7 @@ pub(crate) struct Oracle {
     pub(crate) injections: usize,
     /// Whether a fault has begun while another was active, or while a node was not ready.
     pub(crate) has_overlap: bool,
+    phase: Phase,
 }
 
 impl Oracle {
@@ -56,15 +73,22 @@ impl Oracle {
         self.truth = self.truth.max(if is_visible { Truth::Evident } else { Truth::Hidden });
     }
 
+    /// Records that a flaw has happened, on this side of its limit.
+    pub(crate) fn record_size(&mut self, side: Truth) {
+        self.has_harmless_flaw |= side == Truth::Correct;
+        self.truth = self.truth.max(side);
+    }
+
     /// Records damage that ends with the process of this node.
     pub(crate) fn record_broken_process(&mut self, node: NodeId, visibility: Visibility) {
         self.record_damage(false);
-        if visibility != Visibility::Never {
+        let is_too_late = visibility == Visibility::BeforeEnd && self.phase == Phase::EndAfterFault;
+        if visibility != Visibility::Never && !is_too_late {
             self.broken.entry(node).or_insert((visibility, Duration::ZERO));
         }
     }
 
-    pub(crate) fn record_end_of_process(&mut self, node: NodeId) {
+    pub(crate) fn record_repair(&mut self, node: NodeId) {
         self.broken.remove(&node);
     }
 
@@ -75,17 +99,29 @@ impl Oracle {
     }
 
     pub(crate) fn pass_time(&mut self, time: Duration, has_fault: bool) {
+        if self.phase != Phase::EndAfterFault {
+            self.phase = if has_fault { Phase::Fault } else { Phase::Calm };
+        }
         for (visibility, calm) in self.broken.values_mut() {
             *calm = if has_fault { Duration::ZERO } else { *calm + time };
-            if *calm >= LASTING && *visibility == Visibility::Always {
+            if *calm >= LASTING && *visibility != Visibility::InChecks {
                 self.truth = Truth::Evident;
             }
         }
     }
 
+    pub(crate) fn record_time_limit(&mut self) {
+        if self.phase == Phase::Fault {
+            self.phase = Phase::EndAfterFault;
+            self.broken.retain(|_, (visibility, _)| *visibility != Visibility::BeforeEnd);
+        }
+    }
+
     /// Records that a trial or a cluster has ended. Damage that is still there is lasting.
     pub(crate) fn record_end_of_test(&mut self) {
-        if !std::mem::take(&mut self.broken).is_empty() {
+        self.phase = Phase::Calm;
+        let broken = std::mem::take(&mut self.broken);
+        if broken.values().any(|(visibility, _)| *visibility != Visibility::Eventually) {
             self.truth = Truth::Evident;
         }
     }

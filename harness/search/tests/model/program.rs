@@ -105,16 +105,23 @@ pub(crate) struct Traits {
 }
 
 /// A bug. A restart of the affected process repairs it, unless it has damaged the data.
+///
+/// [`promises`](crate::promises) says which sizes are harmless.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Flaw {
     /// A crash of the store loses the writes of its last second.
     LosesWrites,
     /// A crash of an `api` during a write leaves the key locked for good.
     LockedKey,
-    /// After a failed call to the database, all requests to the last `api` node fail.
-    NeverReconnects,
-    /// After a failed call to the database, half of the requests to an `api` fail.
-    BrokenPool,
+    /// After a failed call to the database, all requests to the last `api` node fail, until this long after
+    /// the end of the latest fault.
+    ReconnectsLate(Duration),
+    /// After a failed call to the database, one in so many requests to an `api` fails.
+    BrokenPool { one_in: u32 },
+    /// After a failed call to the database, half of the requests of clients to an `api` hang for this long.
+    HangingRequests(Duration),
+    /// After a failed call to the database, this percentage of a node's health checks fails.
+    FlappingHealth { percent: u32 },
     /// After a failed call to the database, the worker takes no more jobs.
     StuckWorker,
     /// After a failed call to the database, the last replica stops following.
@@ -125,8 +132,9 @@ pub(crate) enum Flaw {
     CrashesAtRestart,
     /// After a crash, the store never gets ready.
     HangsAtRestart,
-    /// An `api` exits once, at an early request.
-    CrashesWithoutFault,
+    /// The last node exits this long after the start of the workload or the end of the latest fault. Its next
+    /// process exits too, during its start.
+    LateExit(Duration),
     /// After its clock was set back, all requests to an `api` fail.
     NeedsMonotonicClock,
     /// The worker drops one early job, without any fault.
@@ -134,20 +142,7 @@ pub(crate) enum Flaw {
 }
 
 impl Flaw {
-    pub(crate) const ALL: [Flaw; 12] = [
-        Flaw::LosesWrites,
-        Flaw::LockedKey,
-        Flaw::NeverReconnects,
-        Flaw::BrokenPool,
-        Flaw::StuckWorker,
-        Flaw::StuckReplica,
-        Flaw::StaleReads,
-        Flaw::CrashesAtRestart,
-        Flaw::HangsAtRestart,
-        Flaw::CrashesWithoutFault,
-        Flaw::NeedsMonotonicClock,
-        Flaw::DropsJob,
-    ];
+    pub(crate) const NEVER_RECONNECTS: Flaw = Flaw::ReconnectsLate(Duration::MAX);
 }
 
 impl Program {

@@ -3,6 +3,7 @@
 use std::cell::Cell;
 
 use proptest::prelude::*;
+use proptest::sample::select;
 use proptest::test_runner::{RngSeed, TestRunner};
 use rashomon_core::{FaultKind, Seed};
 use rashomon_plan::Nemesis;
@@ -57,7 +58,8 @@ fn is_vacuous(outcome: &Outcome) -> bool {
 /// - The home page needs no worker.
 /// - The traffic of `[tests]` does not stand out from that of a service that polls.
 /// - A short outage of a worker looks like its usual lag. At a fixed time, it may also meet no read.
-/// - At a low rate, an outage at a fixed time may meet only one request, whose error could be chance.
+/// - A restart at a fixed time, or any such outage at a low rate, may meet so few requests that their errors
+///   could be chance.
 /// - If faults overlap, errors cannot be attributed to one service.
 fn has_hidden_service(program: &Program, outcome: &Outcome) -> bool {
     let is_indirect = matches!(
@@ -66,9 +68,10 @@ fn has_hidden_service(program: &Program, outcome: &Outcome) -> bool {
     );
     let may_be_short = program.layout == Layout::Queue
         && (!program.traits.lag.is_zero() || outcome.plan.nemesis.adaptive().is_none());
-    let may_meet_one = outcome.plan.nemesis.adaptive().is_none() && outcome.plan.rate <= 5;
+    let may_meet_few = outcome.plan.nemesis.adaptive().is_none()
+        && (outcome.plan.rate <= 5 || outcome.plan.kinds().contains(&FaultKind::Restart));
     let mut services = outcome.runs.iter().flat_map(|run| run.facts.record.observed.values());
-    (is_indirect || may_be_short || may_meet_one || outcome.oracle.has_overlap)
+    (is_indirect || may_be_short || may_meet_few || outcome.oracle.has_overlap)
         && services.any(|observed| *observed == Observed::No)
 }
 
@@ -116,13 +119,16 @@ fn lacks_control_run(outcome: &Outcome) -> bool {
     outcome.status == Status::Unknown && outcome.runs.iter().any(is_skipped)
 }
 
-/// Checks scenarios with this flaw, until it was evident in `count` of them. Without a flaw, `count` must be
-/// valid. So the test fails if it rarely reaches its subject.
+/// Checks scenarios with these sizes of a flaw, until `count` of them have reached the subject of the test. So
+/// the test fails if it rarely does. Without any size, the program has no flaw.
 fn check_scenarios<S: Strategy<Value = Scenario>>(
     draw: fn(Option<Flaw>) -> S,
-    flaw: Option<Flaw>,
+    sizes: &[Flaw],
+    is_subject: fn(&Outcome) -> bool,
     count: u32,
 ) {
+    let flaw = sizes.first();
+    let flaws = if sizes.is_empty() { vec![None] } else { sizes.iter().copied().map(Some).collect() };
     let mut config = ProptestConfig {
         cases: cases(count),
         max_global_rejects: cases(count) * 40,
@@ -136,40 +142,55 @@ fn check_scenarios<S: Strategy<Value = Scenario>>(
     }
     let passed = Cell::new(0);
     let has_failed = Cell::new(false);
-    let result = TestRunner::new(config).run(&draw(flaw), |scenario| {
+    let result = TestRunner::new(config).run(&select(flaws).prop_flat_map(draw), |scenario| {
         let outcome = scenario.run();
         check(&scenario, &outcome).inspect_err(|_| has_failed.set(true))?;
         passed.set(passed.get() + u32::from(!has_failed.get()));
-        prop_assume!(match flaw {
-            Some(_) => outcome.oracle.truth == Truth::Evident,
-            None => outcome.status == Status::Valid,
-        });
+        prop_assume!(is_subject(&outcome));
         Ok(())
     });
     result.unwrap_or_else(|error| panic!("{flaw:?}, after {} scenarios: {error}", passed.get()));
     println!("{flaw:?}: {} scenarios", passed.get());
 }
 
+fn is_valid(outcome: &Outcome) -> bool {
+    outcome.status == Status::Valid
+}
+
+fn is_harmless(outcome: &Outcome) -> bool {
+    is_valid(outcome) && outcome.oracle.has_harmless_flaw && outcome.oracle.truth == Truth::Correct
+}
+
+fn is_evident(outcome: &Outcome) -> bool {
+    outcome.oracle.truth == Truth::Evident
+}
+
 #[test]
 fn a_correct_program_is_valid() {
-    check_scenarios(draw::scenario, None, 30);
+    check_scenarios(draw::scenario, &[], is_valid, 25);
+    for sizes in draw::harmless_flaws() {
+        check_scenarios(draw::scenario, &sizes, is_harmless, 3);
+    }
 }
 
 #[test]
 fn a_lasting_flaw_that_a_client_could_see_is_invalid() {
-    for flaw in Flaw::ALL {
-        check_scenarios(draw::scenario, Some(flaw), 4);
+    for sizes in draw::harmful_flaws() {
+        check_scenarios(draw::scenario, &sizes, is_evident, 4);
     }
 }
 
 #[test]
 fn no_disturbance_makes_a_correct_program_invalid() {
-    check_scenarios(draw::disturbed_scenario, None, 30);
+    check_scenarios(draw::disturbed_scenario, &[], is_valid, 25);
+    for sizes in draw::harmless_flaws() {
+        check_scenarios(draw::disturbed_scenario, &sizes, is_harmless, 1);
+    }
 }
 
 #[test]
 fn no_disturbance_makes_an_evident_flaw_valid() {
-    for flaw in Flaw::ALL {
-        check_scenarios(draw::disturbed_scenario, Some(flaw), 4);
+    for sizes in draw::harmful_flaws() {
+        check_scenarios(draw::disturbed_scenario, &sizes, is_evident, 3);
     }
 }

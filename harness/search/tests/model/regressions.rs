@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use rashomon_core::Cause;
+use rashomon_results::Status;
 
 use crate::disturbance::Disturbance;
 use crate::draw::{script_text, step};
@@ -91,9 +92,9 @@ fn a_worker_that_is_recycled_during_a_check_does_not_hide_a_loss() {
 }
 
 #[test]
-fn a_few_errors_of_a_late_start_do_not_excuse_a_broken_node() {
+fn a_few_errors_of_a_late_start_do_not_hide_a_broken_node() {
     let traits = Traits { cold_start: millis(3204), refuses_cleanly: true, ..Traits::default() };
-    let flaw = Some(Flaw::NeverReconnects);
+    let flaw = Some(Flaw::NEVER_RECONNECTS);
     let program = Program { layout: Layout::Balanced, workload: Workload::Set, traits, flaw };
     let script = script_text(&[step(2, 1, "kill", "db"), step(15, 2, "kill", "api")], 20);
     Scenario::new(program, &format!("seed = 983\nrate = 20\nconcurrency = 2\n{script}"))
@@ -128,4 +129,28 @@ fn a_write_that_ends_after_the_time_limit_gets_its_key_checked() {
     // The busy machine keeps the write open for longer.
     let disturbance = Some(Disturbance::Busy { at: millis(10_368), length: seconds(14), factor: 7 });
     Scenario { disturbance, ..scenario }.run().assert_invalid("slow-recovery");
+}
+
+#[test]
+fn the_errors_of_a_tolerated_exit_do_not_turn_rare_errors_into_a_failed_recovery() {
+    let traits =
+        Traits { error_percent: 2, refuses_cleanly: true, restart_policy: true, ..Traits::default() };
+    let flaw = Some(Flaw::LateExit(seconds(18)));
+    let program = Program { layout: Layout::Tiers, workload: Workload::Register, traits, flaw };
+    let script = script_text(&[step(1, 2, "restart", "db")], 32);
+    // With these seeds, the baseline has no error by luck.
+    for seed in [511, 513, 519] {
+        let outcome = Scenario::new(program, &format!("seed = {seed}\nconcurrency = 6\n{script}")).run();
+        // The restart of the database may meet too few requests for a valid verdict.
+        assert!(outcome.status == Status::Valid || outcome.verdict().is_vacuous(), "{outcome}");
+    }
+}
+
+#[test]
+fn a_health_check_that_a_freeze_has_broken_in_the_baseline_does_not_allow_later_failures() {
+    let traits = Traits { has_short_timeouts: true, health_checks: true, ..Traits::default() };
+    let program = Program { traits, ..Program::with_flaw(Flaw::FlappingHealth { percent: 60 }) };
+    let disturbance = Some(Disturbance::Freeze { at: seconds(2), length: seconds(30) });
+    let outcome = Scenario { disturbance, ..Scenario::new(program, "nemesis.kinds = ['kill']") }.run();
+    assert_ne!(outcome.status, Status::Valid, "{outcome}");
 }

@@ -47,7 +47,7 @@ fn a_search_uses_its_budget_unless_it_finds_a_violation() {
     let correct = explore(Program::default(), SEARCH, 400).run().assert_valid();
     assert!(correct.runs.len() > 1);
     assert!((seconds(360)..seconds(400)).contains(&correct.elapsed), "{:?}", correct.elapsed);
-    let broken = explore(Program::with_flaw(Flaw::NeverReconnects), SEARCH, 400).run();
+    let broken = explore(Program::with_flaw(Flaw::NEVER_RECONNECTS), SEARCH, 400).run();
     assert_eq!(broken.assert_invalid("slow-recovery").runs.len(), 1);
 }
 
@@ -76,7 +76,7 @@ fn a_fresh_cluster_runs_the_remaining_trials_after_a_known_failure() {
         anomaly = ['slow-recovery', 'unreadable']
         target = 'db'
         reason = 'the API does not reconnect'";
-    let program = Program::with_flaw(Flaw::NeverReconnects);
+    let program = Program::with_flaw(Flaw::NEVER_RECONNECTS);
     let outcome = Scenario { system_file, ..Scenario::new(program, TRIALS) }.run();
     assert_eq!(outcome.status, Status::Known, "{outcome}");
     assert!(outcome.clusters > 1);

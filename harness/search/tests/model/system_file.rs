@@ -8,11 +8,16 @@ use crate::program::{Layout, Program, Workload, seconds};
 pub(crate) const RECOVERY_TIMEOUT: Duration = seconds(20);
 pub(crate) const REQUEST_TIMEOUT: Duration = seconds(1);
 
+/// The time that a write may need to become visible.
+pub(crate) fn settle(program: &Program) -> Duration {
+    if program.layout.is_asynchronous() { program.traits.lag + seconds(1) } else { Duration::ZERO }
+}
+
 /// The text of the file. It has only dotted keys, so a test can append both keys and tables.
 pub(crate) fn text(program: &Program) -> String {
     let mut lines = vec!["name = 'model'".to_owned(), format!("recovery-timeout = '{RECOVERY_TIMEOUT:?}'")];
     if program.layout.is_asynchronous() {
-        lines.push(format!("settle = '{}ms'", (program.traits.lag + seconds(1)).as_millis()));
+        lines.push(format!("settle = '{}ms'", settle(program).as_millis()));
     }
     if program.has_restart_policy() {
         lines.push("restart = 'always'".to_owned());

@@ -39,7 +39,7 @@ fn a_busy_machine_makes_a_slow_start_longer_but_not_late() {
 #[test]
 fn a_program_that_hangs_or_loses_writes_stays_invalid_on_a_busy_machine() {
     run(Program::with_flaw(Flaw::HangsAtRestart), KILL, BUSY).assert_invalid("not-ready");
-    run(Program::with_flaw(Flaw::NeverReconnects), KILL, BUSY).assert_invalid("slow-recovery");
+    run(Program::with_flaw(Flaw::NEVER_RECONNECTS), KILL, BUSY).assert_invalid("slow-recovery");
     run(Program::with_flaw(Flaw::LosesWrites), KILL, BUSY).assert_invalid("lost-element");
 }
 
@@ -85,14 +85,14 @@ fn a_node_is_not_restarted_after_an_exit_that_a_freeze_has_caused() {
 #[test]
 fn a_restart_after_a_freeze_does_not_hide_a_failure() {
     let traits = Traits { lease: seconds(2), restart_policy: true, ..Traits::default() };
-    let program = Program { traits, ..Program::with_flaw(Flaw::NeverReconnects) };
+    let program = Program { traits, ..Program::with_flaw(Flaw::NEVER_RECONNECTS) };
     let plan = script_text(&[step(2, 2, "kill", "db")], 20);
     let freeze = Disturbance::Freeze { at: seconds(28), length: seconds(4) };
     run(program, &plan, freeze).assert_invalid("slow-recovery");
 }
 
 #[test]
-fn errors_that_stalls_cause_in_the_baseline_excuse_nothing() {
+fn errors_that_stalls_cause_in_the_baseline_allow_no_later_errors() {
     let program = with_traits(Traits { has_short_timeouts: true, ..Traits::default() });
     assert_unknown(&run(program, KILL, BUSY), Cause::Starved);
     let briefly = Disturbance::Busy { at: seconds(0), length: seconds(30), factor: 8 };
@@ -120,7 +120,7 @@ fn ctrl_c_does_not_turn_the_lag_of_a_replica_into_a_loss() {
 }
 
 #[test]
-fn timeouts_in_the_baseline_do_not_excuse_refusals() {
+fn timeouts_in_the_baseline_do_not_allow_later_refusals() {
     /// Every third write times out before the restart, and is refused after it.
     fn degrades(request: &Request<'_>) -> Option<Answer> {
         let is_hit = request.body.get("element")?.as_u64()? % 3 == 0;

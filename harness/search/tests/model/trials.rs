@@ -27,7 +27,7 @@ fn fresh_clusters_complete_the_table_after_new_and_after_known_failures() {
     let program = Program {
         layout: Layout::Queue,
         workload: Workload::HomePage,
-        ..Program::with_flaw(Flaw::NeverReconnects)
+        ..Program::with_flaw(Flaw::NEVER_RECONNECTS)
     };
     let plan = "[nemesis]
         kinds = ['kill', 'stop']

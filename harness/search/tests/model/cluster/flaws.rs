@@ -1,6 +1,7 @@
 //! When each flaw happens, and whether the clients can see it.
 
 use std::ops::Range;
+use std::time::Duration;
 
 use rand::RngExt;
 use rashomon_core::NodeId;
@@ -8,11 +9,12 @@ use rashomon_core::rpc::Body;
 
 use super::Cluster;
 use super::store::{View, key_of};
-use crate::oracle::Visibility;
+use crate::oracle::{Truth, Visibility};
 use crate::program::{Flaw, Workload, seconds};
+use crate::promises;
 
-/// The number of replies before [`Flaw::CrashesWithoutFault`] happens.
-const REPLIES_BEFORE_CRASH: u64 = 40;
+/// A connection that breaks later than this after a fault was broken by something else, such as a freeze.
+const AFTERMATH: Duration = seconds(2);
 /// The number of outdated answers after which [`Flaw::StaleReads`] counts as visible.
 const OUTDATED_ANSWERS: u32 = 3;
 /// The position in the log of the job that [`Flaw::DropsJob`] loses.
@@ -22,7 +24,11 @@ const DROPPED_JOB: usize = 5;
 impl Cluster {
     /// Whether this flaw has broken the current process of a node.
     pub(super) fn suffers(&self, id: NodeId, flaw: Flaw) -> bool {
-        self.program.has(flaw) && self.nodes[&id].process.is_broken
+        self.active_flaw(id) == Some(flaw)
+    }
+
+    fn active_flaw(&self, id: NodeId) -> Option<Flaw> {
+        self.program.flaw.filter(|_| self.nodes[&id].process.is_broken)
     }
 
     fn break_process(&mut self, id: NodeId, visibility: Visibility) {
@@ -30,13 +36,91 @@ impl Cluster {
         self.oracle().record_broken_process(id, visibility);
     }
 
-    pub(super) fn fails_by_flaw(&mut self, id: NodeId) -> bool {
-        self.suffers(id, Flaw::NeverReconnects)
-            || self.suffers(id, Flaw::NeedsMonotonicClock)
-            || self.suffers(id, Flaw::BrokenPool) && self.rng.random_bool(0.5)
+    /// Whether a request or a health check fails. `is_awaited` says whether it is from a client.
+    pub(super) fn fails_by_flaw(&mut self, id: NodeId, is_awaited: bool) -> bool {
+        match self.active_flaw(id) {
+            Some(Flaw::ReconnectsLate(_) | Flaw::NeedsMonotonicClock) => true,
+            Some(Flaw::BrokenPool { one_in }) if is_awaited => self.hits_request(id, one_in),
+            Some(Flaw::BrokenPool { one_in }) => self.rng.random_ratio(1, one_in),
+            _ => false,
+        }
+    }
+
+    pub(super) fn hang_time(&mut self, id: NodeId) -> Duration {
+        match self.active_flaw(id) {
+            Some(Flaw::HangingRequests(length)) if self.hits_request(id, 2) => length,
+            _ => Duration::ZERO,
+        }
+    }
+
+    /// Picks one request at random from each `group` in a row. So the share is exact, and luck cannot move a
+    /// flaw to the other side of its limit.
+    fn hits_request(&mut self, id: NodeId, group: u32) -> bool {
+        let position = self.node(id).process.chances % group;
+        self.node(id).process.chances += 1;
+        if position == 0 {
+            self.node(id).process.unlucky_request = self.rng.random_range(0..group);
+        }
+        position == self.node(id).process.unlucky_request
+    }
+
+    /// Whether a health check fails. The failures are evenly spread, and begin with the first check.
+    pub(super) fn flaps(&mut self, id: NodeId) -> bool {
+        let Some(Flaw::FlappingHealth { percent }) = self.active_flaw(id) else { return false };
+        let earlier = self.node(id).process.chances;
+        self.node(id).process.chances += 1;
+        earlier * percent % 100 < percent
+    }
+
+    pub(super) fn end_outage(&mut self, id: NodeId) {
+        if let Some(Flaw::ReconnectsLate(length)) = self.active_flaw(id)
+            && self.now.since(self.calm_since) >= length
+        {
+            self.node(id).process.is_broken = false;
+            self.oracle().record_repair(id);
+        }
+    }
+
+    /// The side of its limit on which a flaw lies that a lost connection has triggered at this node. `None` if
+    /// the flaw has no size, or spares the node.
+    fn side_of_limit(&self, id: NodeId) -> Option<Truth> {
+        let program = &self.program;
+        let is_api = self.apis.contains(&id);
+        let has_other_api = self.apis.len() > 1;
+        let has_clients = program.workload != Workload::TestsOnly;
+        let (side, is_visible) = match program.flaw? {
+            Flaw::ReconnectsLate(length) if self.apis.last() == Some(&id) => (
+                promises::outage(program, length, self.request_interval),
+                length == Duration::MAX || self.is_right_after_fault(),
+            ),
+            Flaw::BrokenPool { one_in } if is_api => {
+                // Retries at the other node hide most errors, and the rest may not stand out from the baseline.
+                let is_diluted = has_other_api
+                    && (one_in > 2 || program.traits.refuses_cleanly || program.has_errors_without_fault());
+                // A single run of `verify` may pass by luck.
+                (promises::errors(program, one_in, self.baseline_operations), has_clients && !is_diluted)
+            }
+            Flaw::HangingRequests(length) if is_api => {
+                // The other node may serve half of the requests.
+                let share = promises::errors(program, 2 * self.apis.len() as u32, self.baseline_operations);
+                (promises::latency(length), share == Truth::Evident)
+            }
+            Flaw::FlappingHealth { percent } => {
+                // A worker that is replaced after some jobs may be repaired within the timeout.
+                let stays = is_api || program.traits.jobs_per_worker == 0;
+                (promises::failed_health_checks(percent, self.nodes[&id].baseline_checks), stays)
+            }
+            _ => return None,
+        };
+        Some(if is_visible { side } else { side.min(Truth::Hidden) })
     }
 
     pub(super) fn after_lost_connection(&mut self, id: NodeId) {
+        let side = self.side_of_limit(id);
+        if let Some(side @ (Truth::Correct | Truth::Hidden)) = side {
+            self.node(id).process.is_broken = true;
+            return self.oracle().record_size(side);
+        }
         let program = self.program;
         let is_api = self.apis.contains(&id);
         let is_last_api = self.apis.last() == Some(&id);
@@ -46,24 +130,22 @@ impl Cluster {
             _ => Visibility::Never,
         };
         let visibility = match program.flaw {
-            Some(Flaw::NeverReconnects) if is_last_api => Visibility::Always,
-            // A single run of `verify` may pass by luck.
-            Some(Flaw::BrokenPool) if is_api && program.workload == Workload::TestsOnly => Visibility::Never,
-            // Retries at the other node hide most errors, and the rest may not stand out from the baseline.
-            Some(Flaw::BrokenPool)
-                if self.apis.len() > 1
-                    && (program.traits.refuses_cleanly || program.has_errors_without_fault()) =>
-            {
-                Visibility::Never
+            Some(Flaw::ReconnectsLate(length)) if is_last_api && length < Duration::MAX => {
+                Visibility::BeforeEnd
             }
-            Some(Flaw::BrokenPool) if is_api => Visibility::Always,
+            _ if side == Some(Truth::Evident) => Visibility::Always,
             Some(Flaw::StuckWorker) if !is_api && program.traits.health_checks => Visibility::Always,
             Some(Flaw::StuckWorker) if !is_api => of_stall,
             Some(Flaw::StuckReplica) if is_last_api => of_stall,
             Some(Flaw::StaleReads) if is_last_api => Visibility::Never,
             _ => return,
         };
-        self.break_process(id, visibility);
+        let may_be_late = visibility == Visibility::Always && !self.is_right_after_fault();
+        self.break_process(id, if may_be_late { Visibility::Eventually } else { visibility });
+    }
+
+    fn is_right_after_fault(&self) -> bool {
+        self.had_fault && self.now < self.calm_since + AFTERMATH
     }
 
     /// Counts the answers that lack a write which a client has read long ago. Until there are some, a client
@@ -127,17 +209,30 @@ impl Cluster {
         fails
     }
 
-    pub(super) fn crashes_at_request(&mut self, id: NodeId) -> bool {
-        let crashes = self.program.has(Flaw::CrashesWithoutFault)
-            && self.replies >= REPLIES_BEFORE_CRASH
-            && self.node(id).incarnation == 0
-            && self.node(id).process.has_served;
-        if crashes {
-            // After a fault, this looks like `exits_without_database`, which a restart policy allows.
-            self.oracle().record_damage(!self.had_fault || !self.program.has_restart_policy());
-            self.exit(id, 1);
+    /// Ends a process that is ready, or about to get ready, if [`Flaw::LateExit`] is due.
+    pub(super) fn exits_late(&mut self, id: NodeId) -> bool {
+        let (Some(Flaw::LateExit(delay)), Some(start)) = (self.program.flaw, self.workload_start) else {
+            return false;
+        };
+        let is_due = match self.late_exits {
+            0 => self.now >= start.max(self.calm_since) + delay,
+            earlier => earlier == 1,
+        };
+        if !is_due || self.ids.last() != Some(&id) {
+            return false;
         }
-        crashes
+        let process = &self.nodes[&id].process;
+        let exit = promises::Exit {
+            workload_time: self.now.since(start),
+            start_after_fault: self.had_fault.then(|| process.started.since(self.calm_since)),
+            had_wrong_clock: self.had_wrong_clock,
+            has_served: process.has_served,
+            has_done_jobs: process.jobs > 0,
+        };
+        self.oracle().record_size(promises::exit(&self.program, &exit));
+        self.late_exits += 1;
+        self.exit(id, 1);
+        true
     }
 
     pub(super) fn read_clock(&mut self, id: NodeId) {

@@ -19,7 +19,7 @@ use rashomon_core::{Event, FaultRecord, Link, NodeId, Rng, Roles, Time};
 use rashomon_plan::Plan;
 
 use crate::oracle::Oracle;
-use crate::program::{Program, millis};
+use crate::program::{Program, millis, seconds};
 use crate::system_file::RECOVERY_TIMEOUT;
 use interceptor::Interceptor;
 pub(crate) use node::{Node, State};
@@ -28,6 +28,7 @@ use store::Store;
 /// The period of all background work.
 pub(crate) const TICK: Duration = millis(100);
 
+#[expect(clippy::struct_excessive_bools, reason = "these facts are independent of each other")]
 pub(crate) struct Cluster {
     pub(crate) program: Program,
     pub(crate) interceptor: Option<Interceptor>,
@@ -49,14 +50,24 @@ pub(crate) struct Cluster {
     pub(crate) had_fault: bool,
     /// Whether an operation of a client has failed before the first fault.
     pub(crate) has_failed_before_faults: bool,
+    /// The number of operations of clients that have ended before the first fault.
+    pub(crate) baseline_operations: u32,
+    /// When the baseline ended.
+    pub(crate) workload_start: Option<Time>,
+    /// Whether a fault has ever changed a clock.
+    pub(crate) had_wrong_clock: bool,
+    /// The mean time between two requests of clients to the same node.
+    request_interval: Duration,
+    /// The number of exits that [`Flaw::LateExit`](crate::program::Flaw::LateExit) has caused.
+    late_exits: u32,
     /// The number of replies to clients and tests.
     pub(crate) replies: u64,
     /// The number of jobs that all workers have done.
     jobs_done: usize,
     /// For each read of a replica: when it was answered, and how many writes that answer had.
     answers: BTreeMap<String, Vec<(Time, usize)>>,
-    /// When a fault was last active.
-    calm_since: Time,
+    /// When the latest fault ended. A restart ends as soon as it is injected.
+    pub(crate) calm_since: Time,
     rng: Rng,
     oracle: Arc<Mutex<Oracle>>,
 }
@@ -81,6 +92,7 @@ impl Cluster {
             is_busy: false,
             database: if ids.len() == 1 { ids[0] } else { roles.nodes("db")[0] },
             nodes: ids.iter().map(|id| (*id, Node::default())).collect(),
+            request_interval: seconds(apis.len() as u64) / plan.rate,
             ids,
             apis,
             store: Store::default(),
@@ -90,6 +102,10 @@ impl Cluster {
             restart_timeout: RECOVERY_TIMEOUT,
             had_fault: false,
             has_failed_before_faults: false,
+            baseline_operations: 0,
+            workload_start: None,
+            had_wrong_clock: false,
+            late_exits: 0,
             replies: 0,
             jobs_done: 0,
             answers: BTreeMap::new(),
@@ -108,13 +124,14 @@ impl Cluster {
     }
 
     pub(crate) fn tick(&mut self) {
-        if self.faults.is_active() {
+        if self.faults.is_disruptive() {
             self.calm_since = self.now;
         }
         self.oracle().pass_time(TICK, self.faults.is_active());
         for id in self.ids.clone() {
             self.supervise(id);
-            if self.node(id).is_serving() {
+            self.end_outage(id);
+            if self.node(id).is_serving() && !self.exits_late(id) {
                 self.read_clock(id);
                 self.work_in_background(id);
             }

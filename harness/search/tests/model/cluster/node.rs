@@ -19,6 +19,8 @@ pub(crate) struct Node {
     pub(crate) was_killed: bool,
     /// The requests and messages that have arrived while the node was absent.
     pub(crate) missed: u64,
+    /// The number of health checks before the first fault.
+    pub(crate) baseline_checks: u32,
     pub(crate) clock: WallClock,
     pub(crate) clock_reads: u64,
 }
@@ -51,6 +53,10 @@ pub(crate) struct Process {
     pub(crate) stop_request: Option<FaultId>,
     /// Whether the flaw of the program has hit this process.
     pub(crate) is_broken: bool,
+    /// The number of requests or health checks that the flaw could have hit.
+    pub(crate) chances: u32,
+    /// Which request of the current group the flaw hits.
+    pub(crate) unlucky_request: u32,
     /// The incarnation of the database to which the process has a connection.
     pub(crate) connection: Option<u32>,
     /// Since when the database has not answered.

@@ -22,7 +22,8 @@ impl Cluster {
         let traits = self.program.traits;
         let done = self.now.max(self.node(id).process.busy_until) + traits.service_time;
         self.node(id).process.busy_until = done;
-        done + traits.latency + millis(self.rng.random_range(5..25))
+        let usual = done + traits.latency + millis(self.rng.random_range(5..25));
+        usual.max(self.now + self.hang_time(id))
     }
 
     /// Serves a request at a node that is ready. Returns `None` while the node waits for the database.
@@ -36,11 +37,11 @@ impl Cluster {
         if contact == Contact::Silent {
             return None;
         }
-        if !self.node(id).has_process() || self.crashes_at_request(id) {
+        if !self.node(id).has_process() {
             return Some(Attempt::Indeterminate("connection reset".to_owned()));
         }
         self.replies += 1;
-        if contact == Contact::Refused || self.fails_by_chance(id) || self.fails_by_flaw(id) {
+        if contact == Contact::Refused || self.fails_by_chance(id) || self.fails_by_flaw(id, is_awaited) {
             let is_clean = self.program.traits.refuses_cleanly;
             let code = if is_clean { ErrorCode::TemporarilyUnavailable } else { ErrorCode::Crash };
             return Some(Attempt::Error(RpcError::new(code, "the service is unavailable")));
@@ -77,8 +78,10 @@ impl Cluster {
     }
 
     pub(crate) fn is_healthy(&mut self, id: NodeId) -> bool {
+        self.node(id).baseline_checks += u32::from(!self.had_fault);
         self.call_database(id) == Contact::Answered
-            && !self.fails_by_flaw(id)
+            && !self.fails_by_flaw(id, false)
+            && !self.flaps(id)
             && !self.suffers(id, Flaw::StuckWorker)
     }
 

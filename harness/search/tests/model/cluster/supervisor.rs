@@ -45,6 +45,9 @@ impl Cluster {
     }
 
     fn finish_start(&mut self, id: NodeId) {
+        if self.exits_late(id) {
+            return;
+        }
         if self.fails_to_start(id) {
             if self.program.has(Flaw::CrashesAtRestart) {
                 self.exit(id, 1);
@@ -115,7 +118,7 @@ impl Cluster {
     }
 
     pub(crate) fn end_process(&mut self, id: NodeId, next: State) {
-        self.oracle().record_end_of_process(id);
+        self.oracle().record_repair(id);
         let node = self.node(id);
         node.state = next;
         node.process = Process::default();

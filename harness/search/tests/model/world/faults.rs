@@ -98,6 +98,7 @@ impl FaultActions for ModelWorld {
 
     fn set_clock(&mut self, id: NodeId, skews: Vec<Skew>) {
         let now = self.cluster.now;
+        self.cluster.had_wrong_clock = true;
         self.cluster.node(id).clock.set(now, skews);
     }
 

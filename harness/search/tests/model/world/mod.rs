@@ -117,6 +117,7 @@ impl World for ModelWorld {
 
     fn inject(&mut self, id: FaultId, disruption: &Disruption) -> Result<(), WorldError> {
         self.cluster.had_fault = true;
+        self.cluster.calm_since = self.cluster.now;
         self.cluster.oracle().record_injection();
         let has_other = self.cluster.faults.active().any(|(_, kind)| kind != FaultKind::SlowDisk);
         self.cluster.oracle().has_overlap |= has_other || self.ready() != self.cluster.ids;
@@ -156,6 +157,7 @@ impl World for ModelWorld {
     }
 
     fn end_warm_up(&mut self) -> Result<(), WorldError> {
+        self.cluster.workload_start = Some(self.cluster.now);
         Ok(())
     }
 

@@ -1,0 +1,86 @@
+//! On which side of a documented limit the size of a flaw lies.
+//!
+//! The numbers come from `docs/reference/recovery.md` and `docs/reference/verdicts.md`, and not from the
+//! judge. Each function returns what is true once the flaw has lasted. The band of [`Truth::Hidden`] between
+//! the sides is as wide as the gaps between samples make it.
+
+use std::time::Duration;
+
+use crate::oracle::Truth;
+use crate::program::{Program, Workload, millis, seconds};
+use crate::system_file::{RECOVERY_TIMEOUT, REQUEST_TIMEOUT, settle};
+
+/// The model and the harness may see the same event this far apart.
+const PRECISION: Duration = millis(500);
+/// How long the system counts as starting, after the workload has begun.
+const FIRST_START: Duration = seconds(10);
+/// A baseline that is clean by luck more rarely than this is evidence. The documented 0.1% is for a check with
+/// endless samples.
+const LUCK: f64 = 1e-5;
+
+fn side(is_good: bool, is_bad: bool) -> Truth {
+    match (is_good, is_bad) {
+        (true, _) => Truth::Correct,
+        (false, false) => Truth::Hidden,
+        (false, true) => Truth::Evident,
+    }
+}
+
+/// A node fails all requests until this long after a fault. It gets one in each `interval`, on average.
+pub(crate) fn outage(program: &Program, length: Duration, interval: Duration) -> Truth {
+    // Without requests or health checks, only `verify` shows the outage, and it has more time.
+    let extra = if program.workload == Workload::TestsOnly { settle(program) } else { Duration::ZERO };
+    let sampled = RECOVERY_TIMEOUT + extra + PRECISION + interval * 8;
+    side(length.saturating_add(PRECISION) <= RECOVERY_TIMEOUT, length >= sampled)
+}
+
+/// One in so many requests fails, after a `baseline` of this many. Two percent are allowed, and an eighth is
+/// the smallest share that the book promises to find.
+pub(crate) fn errors(program: &Program, one_in: u32, baseline: u32) -> Truth {
+    let rarest = if program.has_errors_without_fault() { 2 } else { 8 };
+    side(one_in >= 50, one_in <= rarest && is_beyond_luck(1.0 / f64::from(one_in), baseline))
+}
+
+/// Half of the requests hang for this long. A slow answer is no error.
+pub(crate) fn latency(length: Duration) -> Truth {
+    side(length < REQUEST_TIMEOUT, length > REQUEST_TIMEOUT)
+}
+
+/// This percentage of the health checks fails, after a `baseline` of this many. One in four is allowed, and
+/// four checks cannot tell that from anything below two in four.
+pub(crate) fn failed_health_checks(percent: u32, baseline: u32) -> Truth {
+    side(percent <= 25, percent >= 50 && is_beyond_luck(f64::from(percent) / 100.0, baseline))
+}
+
+fn is_beyond_luck(share: f64, baseline: u32) -> bool {
+    (1.0 - share).powf(baseline.into()) < LUCK
+}
+
+/// What came before an exit that no fault has asked for.
+pub(crate) struct Exit {
+    /// For how long the workload has run.
+    pub(crate) workload_time: Duration,
+    /// How long after the end of the latest fault the process has started. `None` before the first fault.
+    pub(crate) start_after_fault: Option<Duration>,
+    /// After a clock was set back, the effects of a fault may last until it has caught up.
+    pub(crate) had_wrong_clock: bool,
+    pub(crate) has_served: bool,
+    pub(crate) has_done_jobs: bool,
+}
+
+/// An exit is allowed only by a restart policy, and only in the first start or after a fault.
+pub(crate) fn exit(program: &Program, exit: &Exit) -> Truth {
+    if !program.has_restart_policy() {
+        return Truth::Evident;
+    }
+    let has_visible_work = exit.has_served || exit.has_done_jobs && program.workload.keeps_writes();
+    let in_first_start = side(
+        exit.workload_time + PRECISION <= FIRST_START && !exit.has_served && !exit.has_done_jobs,
+        exit.workload_time >= FIRST_START + PRECISION || has_visible_work,
+    );
+    let limit = RECOVERY_TIMEOUT + settle(program);
+    let after_fault = exit.start_after_fault.map_or(Truth::Evident, |start| {
+        side(start + PRECISION <= limit, start >= limit + PRECISION && !exit.had_wrong_clock)
+    });
+    in_first_start.min(after_fault)
+}
