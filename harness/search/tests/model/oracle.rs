@@ -17,8 +17,8 @@ pub(crate) enum Truth {
     /// No flaw has happened, or its size is harmless. The verdict must be valid.
     #[default]
     Correct,
-    /// The flaw has happened, but it was soon repaired, its size is at the limit, or the clients may be unable
-    /// to see it. Any verdict is right.
+    /// The flaw has happened, but it was soon repaired, its size is at the limit, or the clients may be
+    /// unable to see it. Any verdict is right.
     Hidden,
     /// The flaw has lasted, and a client could see it. The verdict must be invalid.
     Evident,
@@ -34,8 +34,8 @@ pub(crate) enum Visibility {
     InChecks,
     /// Only if the test goes on for long enough. A stall has done the damage, maybe after the last check.
     Eventually,
-    /// Unless a fault is active at the time limit. The damage ends by itself, and each step at the end of a run
-    /// has a timeout of its own.
+    /// Unless a fault is active at the time limit. The damage ends by itself, and each step at the end of a
+    /// run has a timeout of its own.
     BeforeEnd,
     /// Requests, health checks or `verify` show the damage whenever they run.
     Always,

@@ -14,8 +14,8 @@ use crate::system_file::{RECOVERY_TIMEOUT, REQUEST_TIMEOUT, settle};
 const PRECISION: Duration = millis(500);
 /// How long the system counts as starting, after the workload has begun.
 const FIRST_START: Duration = seconds(10);
-/// A baseline that is clean by luck more rarely than this is evidence. The documented 0.1% is for a check with
-/// endless samples.
+/// A baseline that is clean by luck more rarely than this is evidence. The documented 0.1% is for a check
+/// with endless samples.
 const LUCK: f64 = 1e-5;
 
 fn side(is_good: bool, is_bad: bool) -> Truth {

@@ -119,8 +119,8 @@ fn lacks_control_run(outcome: &Outcome) -> bool {
     outcome.status == Status::Unknown && outcome.runs.iter().any(is_skipped)
 }
 
-/// Checks scenarios with these sizes of a flaw, until `count` of them have reached the subject of the test. So
-/// the test fails if it rarely does. Without any size, the program has no flaw.
+/// Checks scenarios with these sizes of a flaw, until `count` of them have reached the subject of the test.
+/// So the test fails if it rarely does. Without any size, the program has no flaw.
 fn check_scenarios<S: Strategy<Value = Scenario>>(
     draw: fn(Option<Flaw>) -> S,
     sizes: &[Flaw],

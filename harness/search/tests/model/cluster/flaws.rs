@@ -81,8 +81,8 @@ impl Cluster {
         }
     }
 
-    /// The side of its limit on which a flaw lies that a lost connection has triggered at this node. `None` if
-    /// the flaw has no size, or spares the node.
+    /// The side of its limit on which a flaw lies that a lost connection has triggered at this node. `None`
+    /// if the flaw has no size, or spares the node.
     fn side_of_limit(&self, id: NodeId) -> Option<Truth> {
         let program = &self.program;
         let is_api = self.apis.contains(&id);
@@ -94,7 +94,7 @@ impl Cluster {
                 length == Duration::MAX || self.is_right_after_fault(),
             ),
             Flaw::BrokenPool { one_in } if is_api => {
-                // Retries at the other node hide most errors, and the rest may not stand out from the baseline.
+                // Retries at the other node hide most errors, and the rest may look like chance.
                 let is_diluted = has_other_api
                     && (one_in > 2 || program.traits.refuses_cleanly || program.has_errors_without_fault());
                 // A single run of `verify` may pass by luck.

@@ -46,12 +46,13 @@ fn throttled_requests_allow_no_errors() {
 }
 
 #[test]
-fn only_failed_or_redirected_requests_are_errors_of_the_baseline() {
+fn only_requests_and_health_checks_count_as_errors_of_the_baseline() {
     let has_errors = |signal, errors| baseline(&[(signal, 5, errors)]).has_errors();
     assert!(has_errors(Signal::Requests, 1));
     assert!(has_errors(Signal::OperationAt("read".into(), NodeId(1)), 1));
     assert!(!has_errors(Signal::Requests, 0));
-    assert!(!has_errors(Signal::Health(NodeId(1)), 1));
+    assert!(has_errors(Signal::Health(NodeId(1)), 1));
+    assert!(!has_errors(Signal::Writes, 1));
 }
 
 #[test]
