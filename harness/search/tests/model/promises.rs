@@ -60,8 +60,9 @@ fn is_beyond_luck(share: f64, baseline: u32) -> bool {
 pub(crate) struct Exit {
     /// For how long the workload has run.
     pub(crate) workload_time: Duration,
-    /// How long after the end of the latest fault the process has started. `None` before the first fault.
-    pub(crate) start_after_fault: Option<Duration>,
+    /// How long after the end of the latest fault the process has started, at least and at most. A restart
+    /// may count as over when it is injected, or when its step ends. `None` before the first fault.
+    pub(crate) start_after_fault: Option<[Duration; 2]>,
     /// After a clock was set back, the effects of a fault may last until it has caught up.
     pub(crate) had_wrong_clock: bool,
     pub(crate) has_served: bool,
@@ -79,8 +80,8 @@ pub(crate) fn exit(program: &Program, exit: &Exit) -> Truth {
         exit.workload_time >= FIRST_START + PRECISION || has_visible_work,
     );
     let limit = RECOVERY_TIMEOUT + settle(program);
-    let after_fault = exit.start_after_fault.map_or(Truth::Evident, |start| {
-        side(start + PRECISION <= limit, start >= limit + PRECISION && !exit.had_wrong_clock)
+    let after_fault = exit.start_after_fault.map_or(Truth::Evident, |[least, most]| {
+        side(most + PRECISION <= limit, least >= limit + PRECISION && !exit.had_wrong_clock)
     });
     in_first_start.min(after_fault)
 }

@@ -68,6 +68,8 @@ pub(crate) struct Cluster {
     answers: BTreeMap<String, Vec<(Time, usize)>>,
     /// When the latest fault ended. A restart ends as soon as it is injected.
     pub(crate) calm_since: Time,
+    /// When a fault was last active.
+    healed: Time,
     rng: Rng,
     oracle: Arc<Mutex<Oracle>>,
 }
@@ -110,6 +112,7 @@ impl Cluster {
             jobs_done: 0,
             answers: BTreeMap::new(),
             calm_since: Time::ZERO,
+            healed: Time::ZERO,
             rng: plan.seed.split("program").rng(),
             oracle,
         }
@@ -127,6 +130,7 @@ impl Cluster {
         if self.faults.is_disruptive() {
             self.calm_since = self.now;
         }
+        self.healed = if self.faults.is_active() { self.now } else { self.healed.max(self.calm_since) };
         self.oracle().pass_time(TICK, self.faults.is_active());
         for id in self.ids.clone() {
             self.supervise(id);
