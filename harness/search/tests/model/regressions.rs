@@ -154,3 +154,11 @@ fn a_health_check_that_a_freeze_has_broken_in_the_baseline_does_not_allow_later_
     let outcome = Scenario { disturbance, ..Scenario::new(program, "nemesis.kinds = ['kill']") }.run();
     assert_ne!(outcome.status, Status::Valid, "{outcome}");
 }
+
+#[test]
+fn errors_of_the_start_do_not_hide_that_requests_need_the_database() {
+    let traits = Traits { cold_start: millis(6105), error_percent: 2, ..Traits::default() };
+    let program = Program { layout: Layout::Replicas, workload: Workload::Records, traits, flaw: None };
+    let script = script_text(&[step(1, 2, "stop", "db")], 5);
+    Scenario::new(program, &format!("seed = 524\nrate = 20\nconcurrency = 2\n{script}")).run().assert_valid();
+}

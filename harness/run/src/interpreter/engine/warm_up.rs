@@ -192,7 +192,9 @@ impl Interpreter<'_> {
             if !has_restarted(self) {
                 self.baseline.review(self.now());
             }
-            if !has_restarted(self) && !self.baseline.is_provisional() {
+            if has_restarted(self) {
+                self.services.restart_baseline();
+            } else if !self.baseline.is_provisional() {
                 return Ok(());
             }
         }

@@ -86,6 +86,11 @@ impl Absence {
         self.attribution = Attribution::Baseline;
     }
 
+    /// Discards the requests that the baseline has so far.
+    pub(super) fn forget_requests(&mut self) {
+        self.baseline.remove(&Source::Requests);
+    }
+
     /// Ends the samples that later ones are compared with.
     pub(super) fn close_baseline(&mut self) {
         if self.attribution == Attribution::Baseline {

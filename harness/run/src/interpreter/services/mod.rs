@@ -74,6 +74,11 @@ impl<'a> Services<'a> {
         }
     }
 
+    /// Keeps the errors of the start from counting as usual.
+    pub(super) fn restart_baseline(&mut self) {
+        self.absence.forget_requests();
+    }
+
     /// Keeps the latencies and errors of another mix from counting as usual.
     pub(super) fn close_baseline(&mut self) {
         self.absence.close_baseline();

@@ -224,7 +224,9 @@ impl Cluster {
         let process = &self.nodes[&id].process;
         let exit = promises::Exit {
             workload_time: self.now.since(start),
-            start_after_fault: self.had_fault.then(|| [self.healed, self.calm_since].map(|end| process.started.since(end))),
+            start_after_fault: self
+                .had_fault
+                .then(|| [self.healed, self.calm_since].map(|end| process.started.since(end))),
             had_wrong_clock: self.had_wrong_clock,
             has_served: process.has_served,
             has_done_jobs: process.jobs > 0,
