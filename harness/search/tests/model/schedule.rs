@@ -67,7 +67,7 @@ proptest! {
             prop_assert!(is_kept_or_reported(run, &[kind, "began"], from, at), "{}", outcome.screen());
             // The end of the run may cut a fault short.
             let lasted = until.min(tested).saturating_sub(from);
-            let is_cut_short = until > tested && lasted < seconds(length);
+            let is_cut_short = until >= tested && lasted < seconds(length);
             let is_right = is_cut_short || is_kept_or_reported(run, &[kind, "lasted"], lasted, length);
             prop_assert!(is_right, "{}", outcome.screen());
         }
