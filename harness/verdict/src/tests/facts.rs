@@ -26,7 +26,10 @@ fn a_custom_fault_with_the_name_of_a_builtin_one_stays_custom_in_a_file() {
     facts.rules.add_custom_faults(&facts.record);
     assert_eq!(facts.rules.custom_faults.len(), 1);
     let read: Facts = serde_json::from_str(&serde_json::to_string(&facts).unwrap()).unwrap();
-    assert_eq!(Vec::from_iter(read.with_custom_faults().record.faults.iter().map(|fault| fault.kind)), kinds);
+    assert_eq!(
+        read.with_custom_faults().record.faults.iter().map(|fault| fault.kind).collect::<Vec<_>>(),
+        kinds
+    );
 }
 
 #[test]
@@ -78,7 +81,7 @@ fn beyond_10000_anomalies_those_of_the_same_check_and_name_are_only_counted() {
         CheckResult::Anomaly(anomaly, count) => format!("{count} {} {}", anomaly.name, check.name),
         other => format!("{other:?}"),
     });
-    assert_eq!(Vec::from_iter(counts), ["2 damaged replies", "1 empty replies", "1 damaged nodes"]);
+    assert_eq!(counts.collect::<Vec<_>>(), ["2 damaged replies", "1 empty replies", "1 damaged nodes"]);
 }
 
 #[test]

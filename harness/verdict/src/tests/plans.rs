@@ -92,7 +92,7 @@ fn the_roles_of_a_program_have_their_stored_numbers_of_nodes() {
     let roles = vec![("db".into(), 2), ("cache".into(), 0), ("api".into(), 2)];
     let roles = Rules { is_program: true, roles, ..Rules::default() }.program_roles().unwrap();
     let sizes = roles.iter().map(|(role, nodes)| (role.at_least, nodes.len(), role.at_most));
-    assert_eq!(Vec::from_iter(sizes), [(2, 2, 2), (0, 0, 0), (2, 2, 2)]);
+    assert_eq!(sizes.collect::<Vec<_>>(), [(2, 2, 2), (0, 0, 0), (2, 2, 2)]);
 }
 
 /// A system whose nodes do nothing.

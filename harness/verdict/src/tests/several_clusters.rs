@@ -63,11 +63,10 @@ fn a_trial_that_one_cluster_did_not_reach_is_listed_unless_a_later_cluster_has_i
     let second = cluster(&[("kill", Passed), ("pause", Passed)]);
     let trials = combine(&[&first, &second]).1.trials;
     assert_eq!(
-        Vec::from_iter(trials.iter().map(|trial| (
-            &*trial.name,
-            trial.status,
-            trial.run.as_deref().unwrap()
-        ))),
+        trials
+            .iter()
+            .map(|trial| (&*trial.name, trial.status, trial.run.as_deref().unwrap()))
+            .collect::<Vec<_>>(),
         [
             ("kill", Skipped, "runs/0"),
             ("stop", NotRun, "runs/0"),

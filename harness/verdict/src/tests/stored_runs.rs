@@ -97,5 +97,5 @@ fn a_list_of_runs_leaves_out_a_cluster_whose_verdict_another_run_has() {
     }
     store(runs.path(), "second", &second(record(&[], None)), "");
     let main = main_runs(RunFolder::all(runs.path()).unwrap());
-    assert_eq!(Vec::from_iter(main.iter().map(RunFolder::id)), ["orphan", "second"]);
+    assert_eq!(main.iter().map(RunFolder::id).collect::<Vec<_>>(), ["orphan", "second"]);
 }

@@ -157,7 +157,7 @@ fn the_table_leaves_out_overlapping_faults_unless_a_finding_names_them() {
         (vec![repeated], &[(Partition, Status::Invalid)]),
     ] {
         let cells = cells(&one_trial(&[Kill, Partition]), &findings);
-        assert_eq!(Vec::from_iter(cells.iter().map(|cell| (cell.fault, cell.status))), expected);
+        assert_eq!(cells.iter().map(|cell| (cell.fault, cell.status)).collect::<Vec<_>>(), expected);
     }
 }
 

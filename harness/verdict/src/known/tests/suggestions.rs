@@ -112,7 +112,7 @@ fn the_title_names_the_one_suspect_that_all_anomalies_share() {
     ] {
         let faults = &[fault(Kill, 20, 21), InjectedFault { services, ..fault(Pause, 30, 31) }];
         let anomalies = vec![between("lost", 19, 35), between("lost", 29, 35)];
-        assert_eq!(Triage { names, faults, ..run(&history) }.finding_of("own", anomalies).signature, title);
+        assert_eq!(Triage { faults, names, ..run(&history) }.finding_of("own", anomalies).signature, title);
     }
 }
 

@@ -63,9 +63,13 @@ fn a_key_needs_no_check_once_it_has_accepted_a_write_that_began_after_the_healin
 #[test]
 fn each_fault_adds_as_many_keys_as_there_are_clients() {
     let mut parts = Parts::new().under_fault();
-    [0, 0, 1, 2].into_iter().for_each(|key| parts.interrupt(key));
+    for key in [0, 0, 1, 2] {
+        parts.interrupt(key);
+    }
     parts.recovery.observe_injection(FaultId(1));
-    [1, 3, 4, 5].into_iter().for_each(|key| parts.interrupt(key));
+    for key in [1, 3, 4, 5] {
+        parts.interrupt(key);
+    }
     assert_eq!(parts.checked_keys(), [0, 1, 3, 4]);
 }
 
@@ -76,7 +80,7 @@ fn only_the_latest_128_keys_are_checked() {
         parts.recovery.observe_injection(FaultId(key));
         parts.interrupt(key);
     }
-    assert_eq!(parts.checked_keys(), Vec::from_iter(2..130));
+    assert_eq!(parts.checked_keys(), (2..130).collect::<Vec<_>>());
 }
 
 #[test]
