@@ -162,3 +162,13 @@ fn errors_of_the_start_do_not_hide_that_requests_need_the_database() {
     let script = script_text(&[step(1, 2, "stop", "db")], 5);
     Scenario::new(program, &format!("seed = 524\nrate = 20\nconcurrency = 2\n{script}")).run().assert_valid();
 }
+
+#[test]
+fn a_control_run_without_faults_also_waits_for_the_errors_of_the_start_to_end() {
+    let traits = Traits { cold_start: millis(5912), ..Traits::default() };
+    let program = Program { traits, ..Program::with_flaw(Flaw::NeedsMonotonicClock) };
+    let script = script_text(&[step(1, 1, "clock", "api")], 3);
+    Scenario::new(program, &format!("seed = 0\nrate = 5\nconcurrency = 2\n{script}"))
+        .run()
+        .assert_invalid("slow-recovery");
+}

@@ -167,9 +167,11 @@ impl Interpreter<'_> {
         if !self.recovery.is_enforced() {
             return Ok(());
         }
+        // A control run may have no fault left, but must not meet more errors of the start than the original.
+        let needs_requests = !self.plan.kinds().is_empty() || self.reporter.is_control_run();
         // A workload with a user's `input` has a fixed amount of work, which the baseline must not use up
         // before the first fault.
-        if self.plan.has_clients() && !self.plan.kinds().is_empty() && self.plan.input.is_none() {
+        if self.plan.has_clients() && needs_requests && self.plan.input.is_none() {
             self.clients.use_planned_rate();
             let time = self.plan.time_limit.min(self.pacing.time_to_prepare());
             self.gather_requests(time.clamp(SAMPLING_TIME, MAX_BASELINE_TIME))?;

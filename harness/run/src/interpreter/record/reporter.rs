@@ -329,6 +329,10 @@ impl<'a> Reporter<'a> {
         recovery.is_starved(self.guarantees, self.conditions(run))
     }
 
+    pub(crate) fn is_control_run(&self) -> bool {
+        self.guarantees.is_control_run
+    }
+
     fn conditions<'r>(&'r self, run: &'r RunSoFar<'_>) -> Conditions<'r> {
         Conditions {
             faults: run.faults,
