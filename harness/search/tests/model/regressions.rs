@@ -172,3 +172,21 @@ fn a_control_run_without_faults_also_waits_for_the_errors_of_the_start_to_end() 
         .run()
         .assert_invalid("slow-recovery");
 }
+
+#[test]
+fn a_baseline_with_errors_outlasts_a_slow_start() {
+    // Retries hide half of these errors, which leaves about as many as a baseline may have.
+    let traits = Traits {
+        cold_start: seconds(8),
+        service_time: millis(18),
+        refuses_cleanly: true,
+        ..Traits::default()
+    };
+    let program = Program { layout: Layout::Replicas, traits, ..Program::default() };
+    let script = script_text(&[step(1, 1, "kill", "api")], 3);
+    for seed in 295..299 {
+        Scenario::new(program, &format!("seed = {seed}\nrate = 20\nconcurrency = 4\n{script}"))
+            .run()
+            .assert_valid();
+    }
+}

@@ -23,7 +23,7 @@ use rashomon_verdict::recovery::{
     is_suspicious,
 };
 use rashomon_verdict::starvation;
-use rashomon_verdict::thresholds::{BASELINE_REQUESTS, FIRST_STARTS, MAX_STALLED_BASELINES, SAMPLING_TIME};
+use rashomon_verdict::thresholds::{BASELINE_REQUESTS, FIRST_STARTS, MAX_STALLED_BASELINES, START_TIME};
 
 use super::Completed;
 use super::health::selectors::Selectors;
@@ -264,7 +264,7 @@ impl Baseline {
             self.restarts += 1;
             is_stalled || has_time
         } else {
-            is_suspicious(results) && elapsed < SAMPLING_TIME
+            is_suspicious(results) && elapsed < START_TIME
                 || has_too_many_errors(attempts.tally()) && has_time
         };
         if !stays_provisional {

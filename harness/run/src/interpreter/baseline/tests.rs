@@ -81,8 +81,8 @@ fn a_baseline_begins_again_after_errors_of_the_start_even_if_retries_hide_them()
 }
 
 #[test]
-fn some_errors_get_five_seconds_to_become_rarer_and_many_get_the_whole_timeout() {
-    for (one_in, limit) in [(20, 5_000), (3, 20_000)] {
+fn some_errors_get_ten_seconds_to_become_rarer_and_many_get_the_whole_timeout() {
+    for (one_in, limit) in [(20, 10_000), (3, 20_000)] {
         for (millis, is_complete) in [(limit - 1, false), (limit, true)] {
             let mut baseline = before_faults();
             sample(&mut baseline, writes(100, millis, |number| number.is_multiple_of(one_in)));
