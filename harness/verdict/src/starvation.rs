@@ -7,7 +7,7 @@ use std::ops::Range;
 
 use rashomon_core::{ProcessExit, Stall, Stalls, Time};
 
-use crate::thresholds::{REACTION_TIME, STARVED_SHARE, STARVED_SPAN};
+use crate::thresholds::{COMPARABLE_STALLS, REACTION_TIME, STARVED_SHARE, STARVED_SPAN};
 use crate::{Conditions, DeadlineKind, Guarantees, Incident, Late, Symptom};
 
 /// Most runs lose a smaller share of their time.
@@ -96,7 +96,7 @@ pub(crate) fn may_delay<'a>(
 fn works_despite_stalls(span: Range<Time>, guarantees: Guarantees, run: Conditions<'_>) -> bool {
     guarantees.is_control_run
         && run.has_baseline
-        && share(run.stalls, Time::ZERO..run.start) * 2.0 >= share(run.stalls, span)
+        && share(run.stalls, Time::ZERO..run.start) >= share(run.stalls, span) * COMPARABLE_STALLS
         && weak_start(guarantees, run).is_none()
 }
 

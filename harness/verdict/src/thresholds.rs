@@ -112,6 +112,9 @@ pub const HEARTBEAT_PACKETS: f64 = 10.0;
 pub const STARVED_SHARE: f64 = 0.5;
 /// The shortest span that can be starved. Any machine loses half of a few milliseconds now and then.
 pub const STARVED_SPAN: Duration = Duration::from_secs(1);
+/// A baseline shows that a program works on a busy machine if it lost this part of the share of time that a
+/// later failure lost. A program that spins wants more CPU time than a healthy one, and so waits longer.
+pub const COMPARABLE_STALLS: f64 = 0.5;
 /// The smallest delay that can explain one late operation. It is about one heartbeat interval.
 pub const OPERATION_MARGIN: Duration = Duration::from_millis(50);
 /// Maximum number of control runs after an inconclusive run. A failure may have two suspected causes, and

@@ -137,6 +137,18 @@ fn a_run_without_faults_must_end_as_well_as_it_began() {
 }
 
 #[test]
+fn errors_that_begin_while_the_baseline_waits_do_not_enter_it() {
+    for time_limit in [8, 15] {
+        let plan = format!("time-limit = '{time_limit}s'\nrate = 100\nnemesis.kinds = []");
+        run(Layout::Single, &plan, |request| {
+            let count = request.earlier_replies;
+            count.is_multiple_of(if count < 200 { 29 } else { 4 }).then_some(Answer::Error("out of memory"))
+        })
+        .violates(Liveness, "slow-recovery");
+    }
+}
+
+#[test]
 fn a_program_that_never_accepts_a_write_has_not_recovered() {
     run(Layout::Single, NO_FAULTS, |request| request.is_write.then_some(Answer::Abort("read only")))
         .has_status(Status::Unknown)

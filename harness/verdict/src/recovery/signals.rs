@@ -6,7 +6,7 @@ use super::{SampleResult, Signal, Tally};
 use crate::thresholds::MAX_UNRELIABLE_SHARE;
 
 /// The results of each signal in the baseline.
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default)]
 pub struct SignalBaseline(BTreeMap<Signal, Tally>);
 
 impl SignalBaseline {
@@ -36,6 +36,15 @@ impl SignalBaseline {
     /// Discards the results of requests, and keeps those of health checks.
     pub fn forget_requests(&mut self) {
         self.0.retain(|signal, _| !signal.is_of_requests());
+    }
+
+    /// Goes back to the results of requests in an `earlier` state of this baseline, if errors have become
+    /// more frequent since. Otherwise a system that degrades would raise what its recovery checks allow.
+    pub fn discard_decline(&mut self, earlier: SignalBaseline) {
+        if self.of(&Signal::Requests).share() > earlier.of(&Signal::Requests).share() {
+            self.forget_requests();
+            self.0.extend(earlier.0.into_iter().filter(|(signal, _)| signal.is_of_requests()));
+        }
     }
 
     /// Whether operations of this name have nearly always been answered.

@@ -43,6 +43,8 @@ pub(crate) struct Baseline {
     pub(super) fallbacks: BTreeMap<NodeId, Fallback>,
     sampling: Sampling,
     signals: SignalBaseline,
+    /// The signals when a provisional baseline first had enough requests.
+    first_signals: Option<SignalBaseline>,
     /// `None` unless errors without a fault matter to the verdict, as they do for a program.
     attempts: Option<Attempts>,
     /// How often the samples were discarded.
@@ -94,6 +96,7 @@ impl Baseline {
             fallbacks: BTreeMap::new(),
             sampling: Sampling::Closed,
             signals: SignalBaseline::default(),
+            first_signals: None,
             attempts: kind.is_program().then(Attempts::default),
             restarts: 0,
             stalled: 0,
@@ -142,7 +145,15 @@ impl Baseline {
     }
 
     pub(super) fn close(&mut self) {
-        self.sampling = Sampling::Closed;
+        self.continue_as(Sampling::Closed);
+    }
+
+    /// Ends the wait for errors to become rarer. It must not have added errors to the baseline.
+    fn continue_as(&mut self, sampling: Sampling) {
+        self.sampling = sampling;
+        if let Some(first) = self.first_signals.take() {
+            self.signals.discard_decline(first);
+        }
     }
 
     pub(super) fn is_provisional(&self) -> bool {
@@ -249,8 +260,7 @@ impl Baseline {
         let is_stalled = std::mem::take(has_stalled) && attempts.tally().errors > 0;
         self.stalled += u32::from(is_stalled);
         if self.stalled > MAX_STALLED_BASELINES {
-            self.sampling = Sampling::Open;
-            return;
+            return self.continue_as(Sampling::Open);
         }
         let elapsed = self.clock.active(*since..now);
         let has_time = elapsed < self.warm_up_timeout;
@@ -261,14 +271,18 @@ impl Baseline {
             at_first_node.clear();
             *attempts = Attempts::default();
             self.signals.forget_requests();
+            self.first_signals = None;
             self.restarts += 1;
             is_stalled || has_time
         } else {
+            if self.signals.requests() >= BASELINE_REQUESTS {
+                self.first_signals.get_or_insert_with(|| self.signals.clone());
+            }
             is_suspicious(results) && elapsed < START_TIME
                 || has_too_many_errors(attempts.tally()) && has_time
         };
         if !stays_provisional {
-            self.sampling = Sampling::Open;
+            self.continue_as(Sampling::Open);
         }
     }
 }

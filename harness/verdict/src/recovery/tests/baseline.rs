@@ -64,6 +64,17 @@ fn an_operation_is_reliable_if_nine_in_ten_were_answered() {
 }
 
 #[test]
+fn a_baseline_goes_back_to_its_earlier_requests_only_if_those_had_fewer_errors() {
+    let health = Signal::Health(NodeId(1));
+    let kept = |errors| {
+        let mut later = baseline(&[(Signal::Requests, 200 - errors, errors), (health.clone(), 9, 0)]);
+        later.discard_decline(baseline(&[(Signal::Requests, 95, 5), (health.clone(), 1, 0)]));
+        (later.requests(), later.of(&health).total)
+    };
+    assert_eq!([9, 10, 11].map(kept), [(200, 9), (200, 9), (100, 9)]);
+}
+
+#[test]
 fn kinds_of_error_are_compared_only_if_the_baseline_has_errors() {
     let timeouts = Signal::Errors(ReasonKind::TimedOut);
     let is_required = |errors| {
