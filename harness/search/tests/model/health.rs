@@ -69,6 +69,16 @@ fn followers_need_not_serve_clients() {
 }
 
 #[test]
+fn a_follower_that_has_referred_reads_must_not_fail_them_at_the_end() {
+    run(Layout::Balanced, RESTART_SECOND_API, |request| match request {
+        Request { is_at_first_api: true, .. } => None,
+        Request { has_restarted: true, is_write: false, .. } => Some(Answer::Error("checksum mismatch")),
+        _ => Some(Answer::Unavailable("not the leader")),
+    })
+    .violates(Liveness, "unreadable");
+}
+
+#[test]
 fn every_key_must_be_readable_at_the_end() {
     let outcome = run(Layout::Single, RESTART_AT_END, unreadable_after_restart)
         .violates(Liveness, "unreadable")
