@@ -61,7 +61,10 @@ fn repeat_while(
     reason: &str,
     should_repeat: fn(&Outcome) -> bool,
 ) -> Outcome {
-    let runs = command.get_current_dir().unwrap().join("runs");
+    let folder = command.get_current_dir().unwrap().to_owned();
+    let runs = folder.join("runs");
+    let entries = || fs::read_dir(&folder).unwrap().map(|entry| entry.unwrap().path());
+    let given: Vec<_> = entries().collect();
     let mut attempt = 1;
     loop {
         let ended = super::feed_command(command, input);
@@ -72,6 +75,11 @@ fn repeat_while(
         }
         report_retry(command, reason, attempt);
         fs::remove_dir_all(&runs).unwrap();
+        // A fault that was not healed may have left a file, which would break the next attempt from its
+        // start.
+        for file in entries().filter(|path| path.is_file() && !given.contains(path)) {
+            fs::remove_file(file).unwrap();
+        }
         attempt += 1;
     }
 }
