@@ -134,10 +134,12 @@ fn the_recovery_time_includes_the_wait_for_the_first_success_only() {
 }
 
 #[test]
-fn errors_count_only_once_every_node_is_back() {
-    let with_node =
-        |readiness| result(&add(timeline(&READY, readiness), &TIMEOUTS, seconds(1), ".x.x............"));
-    assert_eq!(["xxxx.", "."].map(with_node), ["at 4", "pending"]);
+fn errors_count_only_once_every_node_and_operation_is_back() {
+    for signal in [READY, Signal::Writes] {
+        let beside =
+            |results| result(&add(timeline(&signal, results), &TIMEOUTS, seconds(1), ".x.x............"));
+        assert_eq!(["xxxx.", "....."].map(beside), ["at 4", "pending"], "{signal}");
+    }
 }
 
 #[test]
