@@ -111,14 +111,6 @@ proptest! {
     }
 
     #[test]
-    fn errors_that_end_just_in_time_are_a_recovery(one_in in 2..5_u64, end in TIMEOUT / 2..TIMEOUT) {
-        let works = |at: u64| at >= end || !(at / 100).is_multiple_of(one_in);
-        let (judgement, _) = check(&Signal::Requests, CLEAN, 100, works);
-        let expected = time(end - 500)..=time(end + 100);
-        prop_assert!(matches!(judgement, Judgement::At(at) if expected.contains(&at)), "{judgement:?}");
-    }
-
-    #[test]
     fn lasting_throttling_is_neither_a_recovery_nor_a_violation(from in 0..TIMEOUT, one_in in 1..4_u64) {
         let is_throttled = |at: u64| at >= from && (at / 100).is_multiple_of(one_in);
         let result = |at| if is_throttled(at) { SampleResult::Throttled } else { SampleResult::Ok };

@@ -144,7 +144,9 @@ fn errors_count_only_once_every_node_and_operation_is_back() {
 
 #[test]
 fn a_share_of_errors_ends_with_the_first_success_after_it() {
-    assert_eq!(judged(&TIMEOUTS, &(".xxxxx".to_owned() + &".".repeat(60))), "at 6");
+    let after = |errors: &str| judged(&TIMEOUTS, &(errors.to_owned() + &".".repeat(60)));
+    assert_eq!(after(".xxxxx"), "at 6");
+    assert_eq!([10, 11].map(|times| after(&".x".repeat(times))), ["at 20", "missed"]);
 }
 
 #[test]
