@@ -80,9 +80,10 @@ pub const MAX_TIMEOUTS: u32 = 2;
 /// A fault on a timer may interrupt a recovery for this long. After that, it waits for a recovery check,
 /// since it could repair the system and hide a failure.
 pub const LONG_RECOVERY: Duration = Duration::from_secs(10);
-/// The final reads end if no key has been finished for this many recovery timeouts. Reads can succeed without
-/// finishing, for example if a queue never becomes empty.
-pub const MAX_FINAL_READ_TIMEOUTS: u32 = 10;
+/// No wait lasts for more than this many recovery timeouts, even if the system seems to get on. A signal may
+/// keep coming and going, and final reads can succeed without finishing, as in a queue that never becomes
+/// empty.
+pub const LONGEST_WAIT_TIMEOUTS: u32 = 10;
 
 // Whether a run has tested enough.
 

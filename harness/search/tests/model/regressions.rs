@@ -190,3 +190,28 @@ fn a_baseline_with_errors_outlasts_a_slow_start() {
             .assert_valid();
     }
 }
+
+#[test]
+fn a_check_ends_although_its_health_checks_never_stop_flapping() {
+    let traits = Traits {
+        latency: millis(23),
+        service_time: millis(136),
+        error_percent: 2,
+        unanswered_request: 124,
+        breaker: seconds(7),
+        has_short_timeouts: true,
+        health_checks: true,
+        own_tests: true,
+        ..Traits::default()
+    };
+    let program = Program {
+        layout: Layout::Replicas,
+        traits,
+        ..Program::with_flaw(Flaw::FlappingHealth { percent: 50 })
+    };
+    let script = script_text(&[step(2, 4, "kill", "db"), step(31, 2, "kill", "api")], 36);
+    let scenario = Scenario::new(program, &format!("seed = 22\nrate = 3\nconcurrency = 7\n{script}"));
+    // After the freeze, the health checks already flap in the baseline, so a check allows as many failures.
+    let disturbance = Some(Disturbance::Freeze { at: millis(388), length: millis(40_738) });
+    Scenario { disturbance, keep_going: true, ..scenario }.run().has_status(Status::Unknown);
+}

@@ -5,7 +5,7 @@ use std::time::Duration;
 use rashomon_core::Time;
 
 use super::{Limits, Outage, Series, Signal, Timeline};
-use crate::thresholds::{MAX_TIMEOUTS, SAMPLING_TIME, TIMEOUT_DIVISOR, WINDOW};
+use crate::thresholds::{LONGEST_WAIT_TIMEOUTS, MAX_TIMEOUTS, SAMPLING_TIME, TIMEOUT_DIVISOR, WINDOW};
 
 /// The usual limits for this recovery timeout, and for work that may need `settle` to become visible.
 pub fn limits(timeout: Duration, settle: Duration) -> Limits {
@@ -25,8 +25,10 @@ pub(super) fn is_overdue(timeline: &Timeline, outage: &Outage, at: Time) -> bool
 pub(super) fn has_waited_enough(timeline: &Timeline, series: &Series, outage: &Outage) -> bool {
     let Some(awaited) = timeline.awaited else { return false };
     let limits = timeline.limits;
-    let limit = limits.catch_up_timeout().max(limits.sampling_time).saturating_mul(MAX_TIMEOUTS);
-    let end = timeline.stalls.after(awaited.max(outage.since), limit);
+    let timeout = limits.catch_up_timeout().max(limits.sampling_time);
+    let after = |start, timeouts| timeline.stalls.after(start, timeout.saturating_mul(timeouts));
+    // Each new outage gets its time, but a signal that comes and goes must not keep the run waiting for good.
+    let end = after(awaited.max(outage.since), MAX_TIMEOUTS).min(after(awaited, LONGEST_WAIT_TIMEOUTS));
     if series.signal == Signal::Verify {
         // One attempt may take minutes, so attempts go on for as long as they pass.
         return series.samples.last().is_some_and(|last| last.result.is_error() && last.start >= end);

@@ -6,7 +6,7 @@ use std::time::Duration;
 use rashomon_core::generator::Invocation;
 use rashomon_core::{Fallback, Kind, NodeId, Op, Phase, Time};
 use rashomon_verdict::recovery::{Limits, SampleResult, Signal, Tally, Timeline, judge, limits};
-use rashomon_verdict::thresholds::{FINAL_READ_DIVISOR, MAX_FINAL_READ_TIMEOUTS};
+use rashomon_verdict::thresholds::{FINAL_READ_DIVISOR, LONGEST_WAIT_TIMEOUTS};
 use rashomon_verdict::{Failure, Incident};
 
 use super::{after, evidence, of_operation};
@@ -82,13 +82,13 @@ pub(crate) fn read_all(
     loop {
         let now = run.now();
         let idle = run.elapsed(last_done);
-        if idle >= timeout * MAX_FINAL_READ_TIMEOUTS {
+        if idle >= timeout * LONGEST_WAIT_TIMEOUTS {
             for reader in readers.values_mut() {
                 reader.due.take_if(|due| *due <= now);
             }
         }
         let due = send_due_reads(run, &mut readers, &throttles)?;
-        let is_over = due.is_none() && run.is_idle() || idle >= timeout * (MAX_FINAL_READ_TIMEOUTS + 1);
+        let is_over = due.is_none() && run.is_idle() || idle >= timeout * (LONGEST_WAIT_TIMEOUTS + 1);
         if is_over || !run.crashed().is_empty() {
             break;
         }

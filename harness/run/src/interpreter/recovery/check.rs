@@ -28,6 +28,8 @@ pub(super) struct Check {
     stage: CheckStage,
     verify: Verify,
     pausing: Pausing,
+    /// Whether the check has gone back from `CatchUp`. It then gets no further time.
+    has_relapsed: bool,
     /// When to warn that the recovery takes long.
     warning_due: Time,
 }
@@ -91,8 +93,13 @@ impl Recovery<'_> {
     /// Begins a check of the open timeline.
     pub(crate) fn begin_check(&mut self, now: Time, verify: Verify, pausing: Pausing) {
         assert!(self.check.is_none(), "checks are not nested");
-        self.check =
-            Some(Check { stage: CheckStage::Service, verify, pausing, warning_due: now + LONG_RECOVERY });
+        self.check = Some(Check {
+            stage: CheckStage::Service,
+            verify,
+            pausing,
+            has_relapsed: false,
+            warning_due: now + LONG_RECOVERY,
+        });
         self.checked_timeline().restart_wait(now);
     }
 
@@ -125,6 +132,8 @@ impl Recovery<'_> {
             });
         CheckStep::Next(match self.check().stage.clone() {
             CheckStage::Service | CheckStage::OpenRequests(_) | CheckStage::CatchUp if is_out_of_service => {
+                let check = self.check();
+                check.has_relapsed |= matches!(check.stage, CheckStage::CatchUp);
                 self.enter(CheckStage::Service);
                 self.wait(now)
             }
@@ -170,7 +179,9 @@ impl Recovery<'_> {
 
     fn begin_catch_up(&mut self, now: Time) -> Vec<Command> {
         self.enter(CheckStage::CatchUp);
-        self.checked_timeline().restart_wait(now);
+        if !self.check().has_relapsed {
+            self.checked_timeline().restart_wait(now);
+        }
         vec![Command::Judge]
     }
 

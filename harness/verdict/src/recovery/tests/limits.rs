@@ -90,6 +90,14 @@ fn a_check_without_samples_gives_up_after_two_timeouts() {
 }
 
 #[test]
+fn a_check_gives_up_after_ten_timeouts_on_a_signal_that_comes_and_goes() {
+    let waited = |seconds: usize| {
+        result(&Timeline { awaited: Some(Time::ZERO), ..timeline(&READY, &(".".repeat(seconds) + "x")) })
+    };
+    assert_eq!([waited(199), waited(200)], ["pending", "undecided"]);
+}
+
+#[test]
 fn only_requests_that_have_worked_may_fail_by_chance() {
     assert_eq!(judged(&Signal::Writes, ".x"), "at 0");
     assert_eq!(judged(&Signal::Writes, ".xx"), "pending");
