@@ -74,10 +74,10 @@ pub(crate) fn exit(program: &Program, exit: &Exit) -> Truth {
     if !program.has_restart_policy() {
         return Truth::Evident;
     }
-    let has_visible_work = exit.has_served || exit.has_done_jobs && program.workload.keeps_writes();
+    // Clients may not have seen the jobs of a worker yet, or cannot know that this worker did them.
     let in_first_start = side(
         exit.workload_time + PRECISION <= FIRST_START && !exit.has_served && !exit.has_done_jobs,
-        exit.workload_time >= FIRST_START + PRECISION || has_visible_work,
+        exit.workload_time >= FIRST_START + PRECISION || exit.has_served,
     );
     let limit = RECOVERY_TIMEOUT + settle(program);
     let after_fault = exit.start_after_fault.map_or(Truth::Evident, |[least, most]| {

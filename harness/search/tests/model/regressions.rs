@@ -215,3 +215,23 @@ fn a_check_ends_although_its_health_checks_never_stop_flapping() {
     let disturbance = Some(Disturbance::Freeze { at: millis(388), length: millis(40_738) });
     Scenario { disturbance, keep_going: true, ..scenario }.run().has_status(Status::Unknown);
 }
+
+#[test]
+fn a_replica_gets_its_time_to_catch_up_after_each_relapse_of_a_health_check() {
+    let traits = Traits {
+        slow_start: millis(2044),
+        latency: millis(300),
+        unanswered_request: 111,
+        lag: seconds(3),
+        breaker: seconds(7),
+        health_checks: true,
+        ..Traits::default()
+    };
+    let program = Program {
+        layout: Layout::Replicas,
+        traits,
+        ..Program::with_flaw(Flaw::FlappingHealth { percent: 20 })
+    };
+    let plan = "seed = 909\nrate = 3\nconcurrency = 9\nnemesis = { kinds = ['kill'], adaptive = true }";
+    Scenario::new(program, plan).run().assert_valid();
+}

@@ -14,7 +14,7 @@ use rand::RngExt;
 use rashomon_core::generator::Invocation;
 use rashomon_core::{ClientConnection, Deadline, Fallback, TestCommand, Time};
 use rashomon_verdict::recovery::{SampleResult, Signal, Tally};
-use rashomon_verdict::thresholds::{LONG_RECOVERY, SAMPLING_TIME};
+use rashomon_verdict::thresholds::{LONG_RECOVERY, LONGEST_WAIT_TIMEOUTS, SAMPLING_TIME};
 
 use super::backlog::choose_canary;
 use super::stale::StaleRead;
@@ -28,8 +28,7 @@ pub(super) struct Check {
     stage: CheckStage,
     verify: Verify,
     pausing: Pausing,
-    /// Whether the check has gone back from `CatchUp`. It then gets no further time.
-    has_relapsed: bool,
+    began: Time,
     /// When to warn that the recovery takes long.
     warning_due: Time,
 }
@@ -97,7 +96,7 @@ impl Recovery<'_> {
             stage: CheckStage::Service,
             verify,
             pausing,
-            has_relapsed: false,
+            began: now,
             warning_due: now + LONG_RECOVERY,
         });
         self.checked_timeline().restart_wait(now);
@@ -132,8 +131,6 @@ impl Recovery<'_> {
             });
         CheckStep::Next(match self.check().stage.clone() {
             CheckStage::Service | CheckStage::OpenRequests(_) | CheckStage::CatchUp if is_out_of_service => {
-                let check = self.check();
-                check.has_relapsed |= matches!(check.stage, CheckStage::CatchUp);
                 self.enter(CheckStage::Service);
                 self.wait(now)
             }
@@ -179,7 +176,10 @@ impl Recovery<'_> {
 
     fn begin_catch_up(&mut self, now: Time) -> Vec<Command> {
         self.enter(CheckStage::CatchUp);
-        if !self.check().has_relapsed {
+        // This stage begins again after each relapse, which must not prolong the check for good.
+        let began = self.check().began;
+        let timeout = self.checked_timeline().timeline.limits.catch_up_timeout();
+        if self.clock.active(began..now) < timeout.saturating_mul(LONGEST_WAIT_TIMEOUTS) {
             self.checked_timeline().restart_wait(now);
         }
         vec![Command::Judge]

@@ -50,7 +50,7 @@ pub(crate) struct Cluster {
     pub(crate) had_fault: bool,
     /// Whether an operation of a client has failed before the first fault.
     pub(crate) has_failed_before_faults: bool,
-    /// The number of operations of clients that have ended before the first fault.
+    /// The number of operations of clients that have ended before the workload began.
     pub(crate) baseline_operations: u32,
     /// When the baseline ended.
     pub(crate) workload_start: Option<Time>,

@@ -19,7 +19,7 @@ pub(crate) struct Node {
     pub(crate) was_killed: bool,
     /// The requests and messages that have arrived while the node was absent.
     pub(crate) missed: u64,
-    /// The number of health checks before the first fault.
+    /// The number of health checks before the workload began. Later ones may not enter the baseline.
     pub(crate) baseline_checks: u32,
     pub(crate) clock: WallClock,
     pub(crate) clock_reads: u64,

@@ -78,7 +78,7 @@ impl Cluster {
     }
 
     pub(crate) fn is_healthy(&mut self, id: NodeId) -> bool {
-        self.node(id).baseline_checks += u32::from(!self.had_fault);
+        self.node(id).baseline_checks += u32::from(self.workload_start.is_none());
         self.call_database(id) == Contact::Answered
             && !self.fails_by_flaw(id, false)
             && !self.flaps(id)
