@@ -235,3 +235,30 @@ fn a_replica_gets_its_time_to_catch_up_after_each_relapse_of_a_health_check() {
     let plan = "seed = 909\nrate = 3\nconcurrency = 9\nnemesis = { kinds = ['kill'], adaptive = true }";
     Scenario::new(program, plan).run().assert_valid();
 }
+
+#[test]
+fn one_error_of_a_rare_operation_does_not_continue_the_outage_of_a_restart() {
+    let traits = Traits {
+        slow_start: millis(4067),
+        error_percent: 3,
+        unanswered_request: 213,
+        refuses_cleanly: true,
+        exits_without_database: true,
+        ..Traits::default()
+    };
+    let program = Program { layout: Layout::Balanced, workload: Workload::Register, traits, flaw: None };
+    let plan =
+        "seed = 927\nrate = 3\nconcurrency = 4\nnemesis = { kinds = ['power-off', 'stop'], adaptive = true }";
+    Scenario::new(program, plan).run().assert_valid();
+}
+
+#[test]
+fn a_burst_of_errors_among_many_requests_may_be_chance() {
+    let traits =
+        Traits { error_percent: 2, refuses_cleanly: true, restart_policy: true, ..Traits::default() };
+    let program = Program { layout: Layout::Single, traits, ..Program::default() };
+    let script = script_text(&[step(2, 3, "kill", "api"), step(34, 2, "kill", "api")], 39);
+    let scenario = Scenario::new(program, &format!("seed = 134\nrate = 10\nconcurrency = 4\n{script}"));
+    let disturbance = Some(Disturbance::Freeze { at: millis(4898), length: millis(5419) });
+    Scenario { disturbance, budget: Some(seconds(82)), ..scenario }.run().assert_valid();
+}

@@ -24,7 +24,7 @@ pub fn has_start_errors(results: &[SampleResult]) -> bool {
         && results.iter().any(|result| {
             before.add(*result, 1);
             let after = Tally { total: all.total - before.total, errors: all.errors - before.errors };
-            after.share() < before.share() && differs_beyond_chance(before, after)
+            after.share() < before.share() && differs_beyond_chance(before, after, 1.0)
         })
 }
 

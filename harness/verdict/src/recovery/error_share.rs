@@ -52,7 +52,9 @@ pub(super) fn judge(timeline: &Timeline, series: &Series) -> State {
         period.outage.results.add(sample.result, sample.count);
         let results = period.outage.results;
         let excess = results.errors as f64 - allowed * results.total as f64;
-        if excess > period.peak_excess && differs_beyond_chance(series.baseline, results) {
+        // A bad period could have begun anywhere, so a short one among many samples had many chances.
+        let chances = window.seen as f64 / results.total as f64;
+        if excess > period.peak_excess && differs_beyond_chance(series.baseline, results, chances) {
             if is_overdue(timeline, &period.outage, sample.start) {
                 return State::Missed(period.outage.clone());
             }
@@ -70,23 +72,26 @@ pub(super) fn judge(timeline: &Timeline, series: &Series) -> State {
 }
 
 /// When the last node or operation that was down after the fault came back. Until then, errors are expected.
-///
-/// A node may go down again, by an exit that is judged itself. The errors of that restart must not make a few
-/// later ones look like more than chance.
 pub(super) fn service_start(timeline: &Timeline) -> Time {
     let back = |series: &Series| {
         let mut samples = series.samples.iter().filter(|sample| sample.start >= timeline.healed);
-        if let Signal::Ready(_) = series.signal {
-            let pairs = samples.clone().zip(samples.skip(1));
-            let returns = pairs.filter(|(down, up)| down.result.is_error() && up.result == SampleResult::Ok);
-            return returns.map(|(_, up)| up.start).max();
-        }
         if !series.signal.is_of_requests() || !samples.next()?.result.is_error() {
             return None;
         }
         samples.find(|sample| sample.result == SampleResult::Ok).map(|sample| sample.start)
     };
-    timeline.series.iter().filter_map(back).fold(timeline.healed, Time::max)
+    timeline.series.iter().filter_map(back).fold(last_restart(timeline), Time::max)
+}
+
+/// When a node last got ready after the fault. A node may go down again, by an exit that is judged itself.
+/// The errors of a restart must not make a few later ones look like more than chance.
+pub(super) fn last_restart(timeline: &Timeline) -> Time {
+    (timeline.series.iter())
+        .filter(|series| matches!(series.signal, Signal::Ready(_)))
+        .flat_map(|series| series.samples.windows(2))
+        .filter(|pair| pair[0].result.is_error() && pair[1].result == SampleResult::Ok)
+        .map(|pair| pair[1].start)
+        .fold(timeline.healed, Time::max)
 }
 
 /// The minimum number of results over which the error rate of this signal is measured.
@@ -146,13 +151,13 @@ impl Window {
 
 /// Whether the error rates before and after the fault differ by more than chance, according to a
 /// likelihood-ratio test. This is needed because a program that always fails 3% of its requests may happen to
-/// have no errors before the fault.
-pub(super) fn differs_beyond_chance(before: Tally, after: Tally) -> bool {
+/// have no errors before the fault. `chances` is the number of comparisons among which this one was picked.
+pub(super) fn differs_beyond_chance(before: Tally, after: Tally, chances: f64) -> bool {
     let together = Tally {
         total: before.total.saturating_add(after.total),
         errors: before.errors.saturating_add(after.errors),
     };
-    log_likelihood(together) - log_likelihood(before) - log_likelihood(after) < CHANCE.ln()
+    log_likelihood(together) - log_likelihood(before) - log_likelihood(after) < (CHANCE / chances).ln()
 }
 
 /// The logarithm of the probability of these results, at their own error rate.

@@ -10,6 +10,9 @@ pub(super) fn judge(timeline: &Timeline, series: &Series) -> State {
     let mut has_worked = false;
     let mut seen = 0;
     let mut streak: Option<Outage> = None;
+    let restart = super::error_share::last_restart(timeline);
+    // The errors of the streak that no restart explains.
+    let mut unexplained = 0;
     for sample in series.samples.iter().filter(|sample| sample.end >= healed) {
         let start = sample.start.max(healed);
         if sample.result == SampleResult::Ok && !has_worked {
@@ -40,19 +43,23 @@ pub(super) fn judge(timeline: &Timeline, series: &Series) -> State {
                     working_since = working_since.max(healed + sample.end.since(sample.start));
                 }
                 has_worked = true;
+                unexplained = 0;
             }
             SampleResult::Declined if has_worked => {}
             SampleResult::Declined | SampleResult::Error | SampleResult::Throttled => {
                 let streak = streak.get_or_insert_with(|| new_outage(series, sample.start));
                 streak.results.add(SampleResult::Error, sample.count);
-                if is_overdue(timeline, streak, sample.start) && is_beyond_chance(series, streak) {
+                if sample.start >= restart {
+                    unexplained += u64::from(sample.count);
+                }
+                if is_overdue(timeline, streak, sample.start) && is_beyond_chance(series, unexplained) {
                     return State::Missed(streak.clone());
                 }
             }
         }
     }
     match streak {
-        Some(streak) if !has_worked || is_beyond_chance(series, &streak) => State::Open(streak),
+        Some(streak) if !has_worked || is_beyond_chance(series, streak.results.errors) => State::Open(streak),
         None if !has_worked && needs_sample(timeline, &series.signal) => {
             State::Open(new_outage(series, healed))
         }
@@ -60,22 +67,22 @@ pub(super) fn judge(timeline: &Timeline, series: &Series) -> State {
     }
 }
 
-/// Whether this streak of errors is too long to be chance in a recovered system. Only requests are allowed to
-/// fail by chance, so for other signals this is always true.
-fn is_beyond_chance(series: &Series, streak: &Outage) -> bool {
-    !series.signal.is_of_requests() || probability(series, streak) < CHANCE
+/// Whether so many errors in a row are too many to be chance in a recovered system. Only requests are allowed
+/// to fail by chance, so for other signals this is always true.
+fn is_beyond_chance(series: &Series, errors: u64) -> bool {
+    !series.signal.is_of_requests() || probability(series, errors) < CHANCE
 }
 
 /// Whether a streak of errors that has ended shows that the system had not yet recovered. `seen` is the
 /// number of results so far: the more there are, the longer a streak can be by chance.
 fn is_relapse(series: &Series, streak: &Outage, seen: u64) -> bool {
     let may_be_chance = series.signal.is_of_requests() || matches!(series.signal, Signal::Health(_));
-    !may_be_chance || probability(series, streak) * (seen as f64) < CHANCE
+    !may_be_chance || probability(series, streak.results.errors) * (seen as f64) < CHANCE
 }
 
 /// The probability that so many results in a row are errors, if the system is as good as before.
-fn probability(series: &Series, streak: &Outage) -> f64 {
-    allowed_share(series.baseline).powf(streak.results.errors as f64)
+fn probability(series: &Series, errors: u64) -> f64 {
+    allowed_share(series.baseline).powf(errors as f64)
 }
 
 /// Whether the recovery stays undecided as long as this signal has no sample.

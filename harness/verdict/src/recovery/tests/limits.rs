@@ -113,6 +113,21 @@ fn only_requests_that_have_worked_may_fail_by_chance() {
 }
 
 #[test]
+fn errors_during_a_restart_do_not_make_one_later_error_an_outage() {
+    let after_restart = |later: &str| {
+        let writes = "xxx".to_owned() + &" ".repeat(20) + later;
+        result(&add(timeline(&READY, "xxx."), &Signal::Writes, seconds(1), &writes))
+    };
+    assert_eq!(["x", "xx"].map(after_restart), ["pending", "missed"]);
+}
+
+#[test]
+fn a_bad_period_needs_more_errors_the_more_samples_came_before_it() {
+    let after = |successes| judged(&TIMEOUTS, &(".".repeat(successes) + &"x......".repeat(7)));
+    assert_eq!([1, 2000].map(after), ["missed", "pending"]);
+}
+
+#[test]
 fn declined_writes_do_not_prolong_a_streak_of_errors() {
     assert_eq!(judged(&Signal::Writes, &(".x".to_owned() + &"d".repeat(30))), "at 0");
 }
@@ -200,8 +215,9 @@ fn errors_may_rise_by_half_and_two_points_but_must_leave_half_of_the_successes()
 
 #[test]
 fn two_shares_of_errors_differ_only_beyond_chance() {
-    let differs =
-        |errors| error_share::differs_beyond_chance(Tally { errors: 10, ..CLEAN }, Tally { errors, ..CLEAN });
+    let differs = |errors| {
+        error_share::differs_beyond_chance(Tally { errors: 10, ..CLEAN }, Tally { errors, ..CLEAN }, 1.0)
+    };
     assert_eq!([30, 31].map(differs), [false, true]);
 }
 
