@@ -4,7 +4,8 @@
 //! calls then fail or end early: see [`Interruption`]. Four rules hide that:
 //!
 //! - A call that has failed with `EINTR` is repeated, unless a signal handler runs.
-//! - Ignored signals are blocked during such calls.
+//! - Ignored signals are blocked during such calls. A thread with large transfers blocks them between its
+//!   calls too: a signal that comes just as a call begins would cut it short, even if it is blocked by then.
 //! - Attaching and detaching wait for the end of a call that could be cut short, or whose timeout would start
 //!   again (see `waking`).
 //! - The main thread is attached last and detached first. While it is traced, an ignored signal for its
@@ -16,6 +17,7 @@
 
 use std::collections::BTreeMap;
 use std::io;
+use std::ops::RangeInclusive;
 use std::sync::mpsc::Receiver;
 use std::time::Duration;
 
@@ -35,6 +37,8 @@ use super::waking::Look;
 const EINTR: i64 = -(libc::EINTR as i64);
 /// The kernel turns this result into `EINTR` if a signal handler runs, and otherwise repeats the call.
 const ERESTARTNOHAND: i64 = -514;
+/// All results with which the kernel may repeat a call.
+const RESTARTS: RangeInclusive<i64> = -516..=-512;
 /// The time between two attempts to attach or detach the remaining threads.
 const RETRY: Duration = Duration::from_millis(50);
 /// How long a main thread is not attached because another thread is in a call with a timeout.
@@ -48,7 +52,7 @@ const SIGNAL_WATCH: Duration = Duration::from_secs(10);
 struct Thread {
     /// What an interruption would do to the current call. `None` between calls.
     call: Option<Interruption>,
-    /// The signal mask to restore after the current call.
+    /// The signal mask to restore at the next stop.
     own_mask: Option<u64>,
     /// The signals that the thread ignores, if they are known.
     ignored: Option<u64>,
@@ -61,6 +65,12 @@ struct Thread {
 impl Thread {
     fn ignored_signals(&mut self, tracee: Tracee) -> u64 {
         *self.ignored.get_or_insert_with(|| Task::of(tracee).map_or(0, |task| task.ignored_signals()))
+    }
+
+    /// Blocks the ignored signals until the next stop.
+    fn block_ignored_signals(&mut self, tracee: Tracee) -> io::Result<()> {
+        let own = *self.own_mask.insert(tracee.signal_mask()?);
+        tracee.set_signal_mask(own | self.ignored_signals(tracee))
     }
 
     /// Whether an interruption now would go unnoticed. Also true if the thread has ended.
@@ -220,6 +230,9 @@ impl Tracer {
         let mut thread = self.threads.remove(&tracee).unwrap_or_default();
         let Some(stop) = tracee.stop(status)? else { return Ok(()) };
         let signal = if let Stop::Signal(signal) = stop { signal } else { 0 };
+        if let Some(mask) = thread.own_mask.take() {
+            tracee.set_signal_mask(mask)?;
+        }
         let Some(call) = tracee.call()? else { return tracee.detach(signal) };
         let interruption = Interruption::of(&call);
         let can_fail = interruption != Interruption::Harmless;
@@ -234,16 +247,12 @@ impl Tracer {
             Stop::Entry => {
                 thread.call = Some(interruption);
                 if can_fail && !sets_signal_mask(&call) {
-                    let own = *thread.own_mask.insert(tracee.signal_mask()?);
-                    tracee.set_signal_mask(own | thread.ignored_signals(tracee))?;
+                    thread.block_ignored_signals(tracee)?;
                 }
                 self.consider(tracee, &call);
             }
             Stop::Exit | Stop::Interrupt | Stop::Signal(_) => {
                 thread.call = None;
-                if let Some(mask) = thread.own_mask.take() {
-                    tracee.set_signal_mask(mask)?;
-                }
                 thread.has_large_transfers |=
                     interruption == Interruption::CutsShort && call.result > libc::PIPE_BUF as i64;
                 if can_fail && call.result == EINTR {
@@ -253,6 +262,12 @@ impl Tracer {
                 }
                 if self.choice.is_none() && traced_main_thread(tracee).is_none() {
                     return tracee.detach(signal);
+                }
+                // After an interrupted call, the kernel may still need the mask that the call has set.
+                let is_complete =
+                    stop == Stop::Exit && call.result != EINTR && !RESTARTS.contains(&call.result);
+                if thread.has_large_transfers && is_complete && !sets_signal_mask(&call) {
+                    thread.block_ignored_signals(tracee)?;
                 }
             }
             // A paused program behaves as it does without a tracer. It is seized again when it continues.
