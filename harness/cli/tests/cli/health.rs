@@ -2,7 +2,7 @@
 //! verdict.
 //!
 //! `verdict_table` checks the verdicts under all faults. The rules of recovery are tested on model programs,
-//! in `harness/search/tests/model`, and on recorded timelines, in `checkers/tests/checkers/recovery.rs`.
+//! in `harness/search/tests/model`, and on recorded timelines, in `harness/verdict/src/recovery/tests`.
 
 use std::process::Command;
 
