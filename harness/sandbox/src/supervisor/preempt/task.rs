@@ -87,9 +87,7 @@ impl Task {
     /// The signals that have no effect on the thread, as a mask.
     pub(super) fn ignored_signals(&self) -> u64 {
         let mask = |name| u64::from_str_radix(self.field(name), 16).unwrap_or(0);
-        let by_default = [libc::SIGCHLD, libc::SIGCONT, libc::SIGURG, libc::SIGWINCH];
-        let by_default: u64 = by_default.iter().map(|signal| 1_u64 << (signal - 1)).sum();
-        mask("SigIgn:") | (by_default & !mask("SigCgt:"))
+        mask("SigIgn:") | (ignored_by_default() & !mask("SigCgt:"))
     }
 
     /// The name of the file that a call of this thread acts on.
@@ -118,4 +116,10 @@ fn blocked_call(thread: i32) -> Option<SystemCall> {
         *argument = u64::from_str_radix(word.strip_prefix("0x")?, 16).ok()?;
     }
     Some(call)
+}
+
+/// The signals whose default action is to do nothing, as a mask.
+pub(super) fn ignored_by_default() -> u64 {
+    let signals = [libc::SIGCHLD, libc::SIGCONT, libc::SIGURG, libc::SIGWINCH];
+    signals.iter().map(|signal| 1_u64 << (signal - 1)).sum()
 }

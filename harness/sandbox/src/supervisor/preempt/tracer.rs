@@ -4,8 +4,9 @@
 //! calls then fail or end early: see [`Interruption`]. Four rules hide that:
 //!
 //! - A call that has failed with `EINTR` is repeated, unless a signal handler runs.
-//! - Ignored signals are blocked during such calls. A thread with large transfers blocks them between its
-//!   calls too: a signal that comes just as a call begins would cut it short, even if it is blocked by then.
+//! - Ignored signals are blocked during such calls. A thread with large transfers also blocks those that are
+//!   ignored by default between its calls: a signal that comes just as a call begins would cut it short, even
+//!   if it is blocked by then.
 //! - Attaching and detaching wait for the end of a call that could be cut short, or whose timeout would start
 //!   again (see `waking`).
 //! - The main thread is attached last and detached first. While it is traced, an ignored signal for its
@@ -31,7 +32,7 @@ use rustix::process::WaitStatus;
 use super::Message;
 use super::calls::{Holdable, Interruption, sets_signal_mask};
 use super::choice::Choice;
-use super::task::Task;
+use super::task::{Task, ignored_by_default};
 use super::waking::Look;
 
 const EINTR: i64 = -(libc::EINTR as i64);
@@ -67,10 +68,10 @@ impl Thread {
         *self.ignored.get_or_insert_with(|| Task::of(tracee).map_or(0, |task| task.ignored_signals()))
     }
 
-    /// Blocks the ignored signals until the next stop.
-    fn block_ignored_signals(&mut self, tracee: Tracee) -> io::Result<()> {
+    /// Blocks the ignored signals in the mask `among` until the next stop.
+    fn block_ignored_signals(&mut self, tracee: Tracee, among: u64) -> io::Result<()> {
         let own = *self.own_mask.insert(tracee.signal_mask()?);
-        tracee.set_signal_mask(own | self.ignored_signals(tracee))
+        tracee.set_signal_mask(own | (self.ignored_signals(tracee) & among))
     }
 
     /// Whether an interruption now would go unnoticed. Also true if the thread has ended.
@@ -247,7 +248,7 @@ impl Tracer {
             Stop::Entry => {
                 thread.call = Some(interruption);
                 if can_fail && !sets_signal_mask(&call) {
-                    thread.block_ignored_signals(tracee)?;
+                    thread.block_ignored_signals(tracee, u64::MAX)?;
                 }
                 self.consider(tracee, &call);
             }
@@ -267,7 +268,9 @@ impl Tracer {
                 let is_complete =
                     stop == Stop::Exit && call.result != EINTR && !RESTARTS.contains(&call.result);
                 if thread.has_large_transfers && is_complete && !sets_signal_mask(&call) {
-                    thread.block_ignored_signals(tracee)?;
+                    // Any other signal would stay pending, and kill a program that restores its default
+                    // action.
+                    thread.block_ignored_signals(tracee, ignored_by_default())?;
                 }
             }
             // A paused program behaves as it does without a tracer. It is seized again when it continues.
