@@ -7,6 +7,7 @@
 
 use rashomon_core::Time;
 
+use super::restarts::Restarts;
 use super::{
     Outage, Sample, SampleResult, Series, Signal, State, Tally, Timeline, allowed_share, is_overdue,
     new_outage,
@@ -16,8 +17,10 @@ use crate::thresholds::{CHANCE, HEALTH_WINDOW, SLOW_DIVISOR, VERIFY_WINDOW};
 /// The time during which the window has had too many errors.
 struct BadPeriod {
     outage: Outage,
-    /// The largest number of errors so far in excess of the allowed rate. As long as the excess stays below
-    /// this peak, new errors are no more frequent than allowed.
+    /// Its results outside of restarts.
+    evidence: Tally,
+    /// The largest number of those errors so far in excess of the allowed rate. As long as the excess stays
+    /// below this peak, new errors are no more frequent than allowed.
     peak_excess: f64,
 }
 
@@ -37,6 +40,7 @@ pub(super) fn judge(timeline: &Timeline, series: &Series) -> State {
     }
 
     let stalls = &timeline.stalls;
+    let restarts = Restarts::of(timeline);
     let mut window = Window::default();
     let mut bad: Option<BadPeriod> = None;
     let mut working_since = timeline.healed;
@@ -47,10 +51,17 @@ pub(super) fn judge(timeline: &Timeline, series: &Series) -> State {
             bad = None;
             continue;
         }
-        let period = bad
-            .get_or_insert_with(|| BadPeriod { outage: new_outage(series, sample.start), peak_excess: 0.0 });
+        let period = bad.get_or_insert_with(|| BadPeriod {
+            outage: new_outage(series, sample.start),
+            evidence: Tally::default(),
+            peak_excess: 0.0,
+        });
         period.outage.results.add(sample.result, sample.count);
-        let results = period.outage.results;
+        if restarts.overlap(sample) {
+            continue;
+        }
+        period.evidence.add(sample.result, sample.count);
+        let results = period.evidence;
         let excess = results.errors as f64 - allowed * results.total as f64;
         // A bad period could have begun anywhere, so a short one among many samples had many chances.
         let chances = window.seen as f64 / results.total as f64;
@@ -75,22 +86,14 @@ pub(super) fn judge(timeline: &Timeline, series: &Series) -> State {
 pub(super) fn service_start(timeline: &Timeline) -> Time {
     let back = |series: &Series| {
         let mut samples = series.samples.iter().filter(|sample| sample.start >= timeline.healed);
-        if !series.signal.is_of_requests() || !samples.next()?.result.is_error() {
+        if !samples.next()?.result.is_error() {
             return None;
         }
         samples.find(|sample| sample.result == SampleResult::Ok).map(|sample| sample.start)
     };
-    timeline.series.iter().filter_map(back).fold(last_restart(timeline), Time::max)
-}
-
-/// When a node last got ready after the fault. A node may go down again, by an exit that is judged itself.
-/// The errors of a restart must not make a few later ones look like more than chance.
-pub(super) fn last_restart(timeline: &Timeline) -> Time {
     (timeline.series.iter())
-        .filter(|series| matches!(series.signal, Signal::Ready(_)))
-        .flat_map(|series| series.samples.windows(2))
-        .filter(|pair| pair[0].result.is_error() && pair[1].result == SampleResult::Ok)
-        .map(|pair| pair[1].start)
+        .filter(|series| series.signal.is_of_requests() || matches!(series.signal, Signal::Ready(_)))
+        .filter_map(back)
         .fold(timeline.healed, Time::max)
 }
 

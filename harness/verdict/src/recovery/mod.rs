@@ -34,6 +34,7 @@ mod baseline;
 mod signals;
 mod attempts;
 mod deadlines;
+mod restarts;
 mod streaks;
 mod error_share;
 mod backlog;

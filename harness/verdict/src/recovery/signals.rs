@@ -38,12 +38,14 @@ impl SignalBaseline {
         self.0.retain(|signal, _| !signal.is_of_requests());
     }
 
-    /// Goes back to the results of requests in an `earlier` state of this baseline, if errors have become
-    /// more frequent since. Otherwise a system that degrades would raise what its recovery checks allow.
+    /// Takes each signal back to its results in an `earlier` state of this baseline, if its errors have
+    /// become more frequent since. Otherwise a system that degrades would raise what its recovery checks
+    /// allow.
     pub fn discard_decline(&mut self, earlier: SignalBaseline) {
-        if self.of(&Signal::Requests).share() > earlier.of(&Signal::Requests).share() {
-            self.forget_requests();
-            self.0.extend(earlier.0.into_iter().filter(|(signal, _)| signal.is_of_requests()));
+        for (signal, results) in earlier.0 {
+            if self.of(&signal).share() > results.share() {
+                self.0.insert(signal, results);
+            }
         }
     }
 

@@ -1,6 +1,7 @@
 //! The recovery rule that each signal, such as the requests or a health check, must succeed again after the
 //! fault, and then not fail many times in a row.
 
+use super::restarts::Restarts;
 use super::{Outage, SampleResult, Series, Signal, State, Timeline, allowed_share, is_overdue, new_outage};
 use crate::thresholds::CHANCE;
 
@@ -10,7 +11,7 @@ pub(super) fn judge(timeline: &Timeline, series: &Series) -> State {
     let mut has_worked = false;
     let mut seen = 0;
     let mut streak: Option<Outage> = None;
-    let restart = super::error_share::last_restart(timeline);
+    let restarts = Restarts::of(timeline);
     // The errors of the streak that no restart explains.
     let mut unexplained = 0;
     for sample in series.samples.iter().filter(|sample| sample.end >= healed) {
@@ -49,7 +50,7 @@ pub(super) fn judge(timeline: &Timeline, series: &Series) -> State {
             SampleResult::Declined | SampleResult::Error | SampleResult::Throttled => {
                 let streak = streak.get_or_insert_with(|| new_outage(series, sample.start));
                 streak.results.add(SampleResult::Error, sample.count);
-                if sample.start >= restart {
+                if !restarts.overlap(sample) {
                     unexplained += u64::from(sample.count);
                 }
                 if is_overdue(timeline, streak, sample.start) && is_beyond_chance(series, unexplained) {

@@ -64,14 +64,16 @@ fn an_operation_is_reliable_if_nine_in_ten_were_answered() {
 }
 
 #[test]
-fn a_baseline_goes_back_to_its_earlier_requests_only_if_those_had_fewer_errors() {
-    let health = Signal::Health(NodeId(1));
-    let kept = |errors| {
-        let mut later = baseline(&[(Signal::Requests, 200 - errors, errors), (health.clone(), 9, 0)]);
-        later.discard_decline(baseline(&[(Signal::Requests, 95, 5), (health.clone(), 1, 0)]));
-        (later.requests(), later.of(&health).total)
-    };
-    assert_eq!([9, 10, 11].map(kept), [(200, 9), (200, 9), (100, 9)]);
+fn a_signal_goes_back_to_its_earlier_results_only_if_those_had_fewer_errors() {
+    let at_node = Signal::OperationAt("write".into(), NodeId(1));
+    for signal in [Signal::Requests, at_node, Signal::Health(NodeId(1))] {
+        let kept = |errors| {
+            let mut later = baseline(&[(signal.clone(), 200 - errors, errors), (Signal::Writes, 9, 0)]);
+            later.discard_decline(baseline(&[(signal.clone(), 95, 5), (Signal::Writes, 1, 0)]));
+            (later.of(&signal).total, later.of(&Signal::Writes).total)
+        };
+        assert_eq!([9, 10, 11].map(kept), [(200, 9), (200, 9), (100, 9)], "{signal}");
+    }
 }
 
 #[test]

@@ -122,6 +122,33 @@ fn errors_during_a_restart_do_not_make_one_later_error_an_outage() {
 }
 
 #[test]
+fn a_restart_explains_the_errors_from_the_exit_until_the_node_is_ready() {
+    let with_restart = |ready: &str| {
+        let writes = ".  x".to_owned() + &" ".repeat(20) + "x";
+        result(&add(timeline(&READY, ready), &Signal::Writes, seconds(1), &writes))
+    };
+    assert_eq!(
+        [".xx.", ".xxx.", "...x.", "....x."].map(with_restart),
+        ["missed", "pending", "pending", "missed"]
+    );
+}
+
+#[test]
+fn errors_between_restarts_are_evidence() {
+    let restarting = timeline(&READY, &"...x.".repeat(6));
+    let judged = |signal, results: &str| result(&add(restarting.clone(), signal, seconds(1), results));
+    assert_eq!(judged(&TIMEOUTS, &(".x".repeat(14) + &".".repeat(100))), "missed");
+    assert_eq!(judged(&Signal::Writes, &("x".repeat(28) + &".".repeat(100))), "missed");
+}
+
+#[test]
+fn a_crash_loop_does_not_pass_when_one_process_lives_longer() {
+    let lives = ".........x".repeat(20) + &".".repeat(45);
+    let step = Duration::from_millis(50);
+    assert_eq!(result(&add(add(empty(), &READY, step, &lives), &TIMEOUTS, step, &lives)), "pending");
+}
+
+#[test]
 fn a_bad_period_needs_more_errors_the_more_samples_came_before_it() {
     let after = |successes| judged(&TIMEOUTS, &(".".repeat(successes) + &"x......".repeat(7)));
     assert_eq!([1, 2000].map(after), ["missed", "pending"]);
