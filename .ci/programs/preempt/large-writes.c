@@ -1,6 +1,6 @@
 // large-writes COMMAND...: runs a command beside a thread that makes large writes, and keeps getting an ignored signal.
 // Now and then, a signal comes just as a write begins. The program aborts if that cuts the write short.
-// The thread also ignores SIGPIPE for one write, and dies if that signal arrives later.
+// The thread also ignores SIGPIPE around some writes, and dies if that signal arrives later.
 #include <errno.h>
 #include <pthread.h>
 #include <signal.h>
@@ -25,9 +25,12 @@ static void *keep_writing(void *unused) {
     // The tracer may cut short the write during which it attaches, and the first one that it sees.
     while (!is_traced()) usleep(10000);
     CHECK(write(pipes[1], sent, sizeof sent) > 0);
-    CHECK(signal(SIGPIPE, SIG_IGN) != SIG_ERR && write(broken[1], sent, 1) < 0 && errno == EPIPE);
-    CHECK(signal(SIGPIPE, SIG_DFL) != SIG_ERR);
-    for (;;) CHECK(usleep(1) == 0 && write(pipes[1], sent, sizeof sent) == sizeof sent);
+    for (unsigned count = 0;; count++) {
+        CHECK(usleep(1) == 0 && write(pipes[1], sent, sizeof sent) == sizeof sent);
+        if (count % 100 != 0) continue;
+        CHECK(signal(SIGPIPE, SIG_IGN) != SIG_ERR && write(broken[1], sent, 1) < 0 && errno == EPIPE);
+        CHECK(signal(SIGPIPE, SIG_DFL) != SIG_ERR);
+    }
 }
 
 static void *keep_reading(void *unused) {

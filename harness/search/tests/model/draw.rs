@@ -74,7 +74,8 @@ pub(crate) fn scenario(flaw: Option<Flaw>) -> impl Strategy<Value = Scenario> {
 /// `docs/reference/recovery.md` says.
 fn without_overload(traits: Traits, clients: u32) -> Traits {
     let available = REQUEST_TIMEOUT.saturating_sub(traits.latency + millis(25));
-    Traits { service_time: traits.service_time.min(available / clients), ..traits }
+    // The harness reads the backlog as one more client.
+    Traits { service_time: traits.service_time.min(available / (clients + 1)), ..traits }
 }
 
 /// Changes the traits that would keep a flaw with a size from reaching its limit.

@@ -29,7 +29,9 @@ pub(crate) fn check(scenario: &Scenario, outcome: &Outcome) -> Result<(), TestCa
         Truth::Correct => {
             outcome.status == Status::Valid
                 || is_vacuous(outcome)
-                    && (has_untested_fault(outcome) || has_hidden_service(&scenario.program, outcome))
+                    && (has_untested_fault(outcome)
+                        || has_hidden_service(&scenario.program, outcome)
+                        || has_unlucky_cas(outcome))
         }
         Truth::Hidden => true,
         Truth::Evident => {
@@ -86,6 +88,11 @@ fn has_untested_fault(outcome: &Outcome) -> bool {
         _ => plan.kinds().into_iter().filter(|kind| *kind != FaultKind::SlowDisk).count(),
     };
     plan.kinds().into_iter().any(is_untested) || oracle.injections < steps * runs.len()
+}
+
+/// Whether no compare-and-set of a run has guessed the value, at a rate with which it sends only a few.
+fn has_unlucky_cas(outcome: &Outcome) -> bool {
+    outcome.plan.rate <= 5 && outcome.runs.iter().any(|run| run.verdict.summary.contains("vacuous: `cas` "))
 }
 
 /// Whether the verdict is unknown because a share of errors was neither clearly the same as before nor

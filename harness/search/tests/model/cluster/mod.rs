@@ -131,7 +131,9 @@ impl Cluster {
             self.calm_since = self.now;
         }
         self.healed = if self.faults.is_active() { self.now } else { self.healed.max(self.calm_since) };
-        self.oracle().pass_time(TICK, self.faults.is_active());
+        // No recovery check comes between the baseline and a first timed fault, which may repair a process.
+        let tested = if self.workload_start.is_some() { TICK } else { Duration::ZERO };
+        self.oracle().pass_time(tested, self.faults.is_active());
         for id in self.ids.clone() {
             self.supervise(id);
             self.end_outage(id);
