@@ -94,9 +94,11 @@ impl Cluster {
                 length == Duration::MAX || self.is_right_after_fault(),
             ),
             Flaw::BrokenPool { one_in } if is_api => {
-                // Retries at another node hide all errors but those of some writes, which may look like
-                // chance. A single run of `verify` may pass by luck.
-                (promises::errors(program, one_in, self.baseline_operations), has_clients && !has_other_api)
+                // Retries at the other node hide most errors, and the rest may look like chance.
+                let is_diluted = has_other_api
+                    && (one_in > 2 || program.traits.refuses_cleanly || program.has_errors_without_fault());
+                // A single run of `verify` may pass by luck.
+                (promises::errors(program, one_in, self.baseline_operations), has_clients && !is_diluted)
             }
             Flaw::HangingRequests(length) if is_api => {
                 // The other node may serve half of the requests.
