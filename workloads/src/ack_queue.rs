@@ -49,6 +49,7 @@ impl AckQueue {
                 element for a while, but only `ack` removes it. The same client sends `receipt`, a string \
                 or an integer, back in its `ack`. If your queue has no receipts, return the element as the \
                 receipt.\n\n\
+                Clients skip the first `ack` of one element in ten. \
                 An element without an `ack` must become visible again, even if its client stays connected. \
                 The required key `settle` says how long that may take.\n\n\
                 Elements may come in any order and more than once, even after their `ack`. But without \

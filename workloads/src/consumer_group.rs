@@ -65,8 +65,8 @@ impl ConsumerGroup {
                 `commit_offsets` stores the offset of the last processed message. It must fail if a newer \
                 generation has begun.\n\n\
                 `init_producer` fences off earlier producers with the same name: none of their messages may \
-                follow a message of the new producer. At the end of the run, every node is polled without a \
-                generation.\n\n\
+                follow a message of the new producer. Clients send some messages with an old `epoch` to test \
+                that. At the end of the run, every node is polled without a generation.\n\n\
                 Generations never decrease, and a log has at most one member in each. The next offset of \
                 a log is exactly its last committed offset plus 1, or 0 without a commit. Each \
                 `init_producer` must return a higher `epoch` than the earlier ones for that name. `send` \
