@@ -1,6 +1,6 @@
 #!/bin/bash
 # dist.sh [binary] [image] [crates]: builds the artifacts of a release into target/artifacts; by default all of them.
-# `binary` is the archive and the wheel. docs/development/releasing.md says what each needs.
+# `binary` is the archive and the wheel. contributing/releasing.md says what each needs.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 export CARGO_TARGET_DIR=$PWD/target

@@ -1,5 +1,5 @@
 # Builds and tests the artifacts when a tag such as v0.1.0 is pushed, and attaches them to a draft release.
-# docs/development/releasing.md has the steps before and after.
+# contributing/releasing.md has the steps before and after.
 name: release
 on:
   push:

@@ -1,5 +1,5 @@
 //! The verdicts for one store: behaviour x fault x workload x command. See
-//! `docs/development/verdict-table.md`.
+//! `contributing/verdict-table.md`.
 
 mod cell;
 mod rows;

@@ -3,6 +3,11 @@
 //! One profile finds one kind of bug. A swarm of profiles, most of which leave something out, finds more
 //! (Groce et al., *Swarm Testing*, 2012). For example, a bug that needs kills and no partitions stays hidden
 //! as long as there are always both.
+//!
+//! A simulated seed does not learn from earlier runs, as a coverage-guided fuzzer would. Guidance has little
+//! to gain while each seeded bug needs only a few dozen runs. Independent seeds also share no state: one
+//! number repeats a run, and several machines can divide a sweep without communicating. Reconsider this if
+//! bugs turn up that need thousands of runs.
 
 #[cfg(feature = "live")]
 mod capacity;
