@@ -46,6 +46,9 @@ pub(super) fn first_node_of_action(disruption: &Disruption, cluster: &Cluster<'_
 }
 
 /// Whether other nodes could take over from the `hit` nodes.
+///
+/// They cannot if the fault hits a majority, all nodes that serve clients, or the only node of a role without
+/// clients. A trial then does not wait for a failover.
 pub(super) fn can_fail_over(hit: &BTreeSet<NodeId>, has_hit_leader: bool, cluster: &Cluster<'_>) -> bool {
     let is_gone = |nodes: &[NodeId]| nodes.iter().all(|node| hit.contains(node));
     let has_server =

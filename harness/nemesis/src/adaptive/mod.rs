@@ -1,5 +1,7 @@
 //! The adaptive nemesis, for a system whose timing is unknown. Each trial lasts until the system has reacted
-//! to its faults. The next trial begins only after the system has passed a recovery check.
+//! to its faults. The next trial begins only after the system has passed a recovery check. Otherwise
+//! the next fault could repair the damage by restarting a node, and a report could not say which fault caused
+//! a failure.
 //!
 //! This nemesis does not depend on a particular program. It sees only acknowledged writes, ready nodes,
 //! points and the leader. It therefore also runs in a simulation, which is how it is tested.

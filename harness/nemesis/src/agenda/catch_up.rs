@@ -2,6 +2,9 @@
 //!
 //! Most systems send a snapshot only to a follower that has missed thousands of writes. A snapshot shows as a
 //! [unique file operation](crate::states::RarePoints::has_unique_operation).
+//!
+//! The follower misses 2,000 writes, and then 8,000 and 32,000; etcd needs more than 5,000. A repetition
+//! takes at most a third of the remaining budget, and ends early if writes are too slow.
 
 use std::time::Duration;
 

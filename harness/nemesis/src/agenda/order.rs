@@ -4,6 +4,10 @@
 //! message points and power failures follow. A search adds trials with rare states and long waits, and leaves
 //! out the trials that its earlier runs have already done. If the system has several groups of replicas, a
 //! partition inside each group comes before all of these.
+//!
+//! A search of a cluster has three storms after the basic trials of each run, and the trial of catch-up after
+//! the first storm. A system is a cluster if its nodes talk to each other, and it has a leader, a single
+//! role, or a role with three nodes.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
