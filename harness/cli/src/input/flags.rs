@@ -25,9 +25,10 @@ pub(crate) struct PlanArguments {
     /// Faults, such as kill,pause or all,-clock; see `rashomon list faults`.
     ///
     /// Also `none`, `default`, `packet` (all faults of single messages) and `all`. Default: as many of
-    /// partition,kill,pause,power-off, and for a program stop, as fit into the time limit. With a limit above
-    /// 30s, a program with several nodes also gets reset and stall. A test is valid only if it has injected
-    /// each fault that the list names. Of `all` and `default`, each run of `explore` chooses some.
+    /// partition,kill,pause,power-off, and for a program stop, as fit into the time limit. A program with
+    /// several nodes also gets reset and stall, unless the limit is at most 30s or faults follow a timer. A
+    /// test is valid only if it has injected each fault that the list names. Of `all` and `default`, each run
+    /// of `explore` chooses some.
     #[arg(long, value_name = "KINDS", help_heading = "Faults")]
     pub(crate) nemesis: Option<String>,
     /// The mean time between faults, such as `500ms`.
