@@ -9,13 +9,15 @@ use std::io::BufRead;
 
 use thiserror::Error;
 
+use crate::json::{self, LongNumbers};
+use crate::text::{self, NotText};
 use crate::{Kind, Op, Process};
 
-/// The first line of every history file.
+/// The first line of a history file. That of a run also has the fields of its [`Origin`](crate::Origin).
 pub const HEADER: &str = r#"{"rashomon":"history","version":1}"#;
 
 /// Maximum line length in bytes.
-const MAX_LINE: u64 = 16 << 20;
+pub const MAX_LINE: u64 = 16 << 20;
 
 /// Why a history cannot be read.
 #[derive(Debug, Error)]
@@ -145,37 +147,53 @@ impl History {
     }
 
     /// Reads a history file. An incomplete last line is dropped: see [`History::torn`].
-    pub fn read(mut source: impl BufRead) -> Result<History, HistoryError> {
+    pub fn read(source: impl BufRead) -> Result<History, HistoryError> {
+        let mut numbers = LongNumbers::default();
+        History::read_with(&mut text::Reader::new(source), &mut |line| match serde_json::from_slice(line) {
+            Ok(op) if is_exact(&op) => numbers.add_strings(&op.value).map(|()| op),
+            _ => numbers.parse(line).and_then(serde_json::from_value).map_err(|error| json::reason(&error)),
+        })
+    }
+
+    /// Like [`History::read`], for a source that is already decoded. `parse` gets the line of each event.
+    #[doc(hidden)]
+    pub fn read_with(
+        source: &mut dyn BufRead,
+        parse: &mut dyn FnMut(&[u8]) -> Result<Op, String>,
+    ) -> Result<History, HistoryError> {
         let mut ops = Vec::new();
         let mut lines = Vec::new();
         let mut line = Vec::new();
-        let mut torn = false;
+        let (mut torn, mut has_header) = (false, false);
         for number in 1.. {
             line.clear();
-            let mut limited = std::io::Read::take(&mut source, MAX_LINE);
-            let length = limited
-                .read_until(b'\n', &mut line)
-                .map_err(|source| HistoryError::Io { line: number, source })?;
+            let length = match std::io::Read::take(&mut *source, MAX_LINE).read_until(b'\n', &mut line) {
+                Ok(length) => length,
+                Err(error) if NotText::of(&error).is_some_and(|cause| cause.is_cut_off) && is_torn(&line) => {
+                    torn = true;
+                    break;
+                }
+                Err(source) => return Err(HistoryError::Io { line: number, source }),
+            };
             if length == 0 {
-                if number == 1 {
+                if !has_header {
                     return Err(HistoryError::at(1, "the file is empty; a history begins with a header"));
                 }
                 break;
             }
-            if line.pop_if(|byte| *byte == b'\n').is_none() {
-                if length as u64 == MAX_LINE {
-                    return Err(HistoryError::at(number, format!("a line of more than {MAX_LINE} bytes")));
-                }
-                if is_torn(&line) {
-                    torn = true;
-                    break;
-                }
+            let is_whole = line.pop_if(|byte| *byte == b'\n').is_some();
+            if !is_whole && length as u64 == MAX_LINE {
+                return Err(HistoryError::at(number, format!("a line of more than {MAX_LINE} bytes")));
             }
-            if number == 1 {
-                check_header(&line)?;
-            } else if !line.iter().all(u8::is_ascii_whitespace) {
-                let op: Op = serde_json::from_slice(&line)
-                    .map_err(|error| HistoryError::at(number, error.to_string()))?;
+            if line.trim_ascii().is_empty() {
+                continue;
+            }
+            if !is_whole && is_torn(&line) {
+                torn = true;
+                break;
+            }
+            if has_header {
+                let op = parse(&line).map_err(|reason| HistoryError::at(number, reason))?;
                 if op.index != ops.len() as u64 {
                     let reason =
                         format!("index {} where {} was due: indices are dense from 0", op.index, ops.len());
@@ -183,6 +201,9 @@ impl History {
                 }
                 ops.push(op);
                 lines.push(number);
+            } else {
+                check_header(&line)?;
+                has_header = true;
             }
         }
         let mut history = History::with_lines(ops, &lines)?;
@@ -230,6 +251,13 @@ impl History {
 /// Whether a last line without a line end was cut short. Some writers only omit the line end.
 pub fn is_torn(line: &[u8]) -> bool {
     serde_json::from_slice::<serde::de::IgnoredAny>(line).is_err()
+}
+
+/// Whether an op that `serde_json` has parsed certainly has no rounded number, even as its key.
+fn is_exact(op: &Op) -> bool {
+    let is_float = |key: &String| key.contains(['.', 'e']) && key.parse::<f64>().is_ok();
+    json::is_exact(&op.value)
+        && !op.key.as_ref().is_some_and(|key| is_float(key) || key.starts_with(['[', '{']))
 }
 
 fn check_header(line: &[u8]) -> Result<(), HistoryError> {
@@ -295,6 +323,23 @@ mod tests {
         let history = read(&format!("{INVOKE}\n{}", &OK[..20])).unwrap();
         assert!(history.torn());
         assert_eq!(history.ops().len(), 1);
+    }
+
+    #[test]
+    fn a_last_line_may_end_within_a_character() {
+        let text = format!("\u{feff}\n{HEADER}\n{INVOKE}\n{{\"error\":\"ä");
+        let history = History::read(&text.as_bytes()[..text.len() - 1]).unwrap();
+        assert!(history.torn());
+        assert_eq!(history.ops().len(), 1);
+    }
+
+    #[test]
+    fn long_numbers_keep_their_digits() {
+        let line = INVOKE.replace("null", "[18446744073709551617,2.0]");
+        let history = read(&format!("{line}\n")).unwrap();
+        assert_eq!(history.ops()[0].value, serde_json::json!(["18446744073709551617", 2]));
+        let history = read(&INVOKE.replace("\"x\"", "18446744073709551617")).unwrap();
+        assert_eq!(history.ops()[0].key.as_deref(), Some("18446744073709551617"));
     }
 
     #[test]

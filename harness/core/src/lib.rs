@@ -20,9 +20,13 @@ mod clock;
 mod op;
 
 pub mod history;
+mod origin;
 mod verdict;
 
 pub mod figure;
+
+pub mod json;
+pub mod text;
 
 pub mod rpc;
 
@@ -95,6 +99,7 @@ pub use machine::{DataOutside, DiskKind, FabricKind};
 pub use membership::MembershipChange;
 pub use names::NodeNames;
 pub use op::{Kind, Op, Phase};
+pub use origin::Origin;
 pub use parse_error::ParseError;
 pub use plain::{plain, plain_debug, variant_name};
 pub use point::{

@@ -29,7 +29,7 @@ pub const PENDING: &str = "pending";
 /// text, so 3 comes back as `"3"`.
 pub fn without_text(value: Value) -> Value {
     let parsed = |value| match value {
-        Value::String(text) => serde_json::from_str(&text).unwrap_or(Value::String(text)),
+        Value::String(text) => crate::json::parse(&text).unwrap_or(Value::String(text)),
         other => other,
     };
     match parsed(value) {
