@@ -1,17 +1,22 @@
 //! The format of plan files: TOML or JSON, with kebab-case keys.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::fs::File;
 use std::path::Path;
 use std::time::Duration;
 
 use rashomon_core::{
     DiskKind, Disruption, FabricKind, Fault, FaultId, FaultKind, Map, NodeId, NodeNames, Point, Roles, Value,
+    text,
 };
 use rashomon_sim::Timing;
 use serde::{Deserialize, Serialize};
 use thiserror::Error;
 
 use super::{AdaptiveOptions, MaxDown, Mixes, Pacing, Random, Timed};
+
+/// Maximum size of a plan file or a schedule, in bytes.
+pub(crate) const MAX_PLAN_BYTES: u64 = 64 << 20;
 use crate::Learned;
 use crate::derives::{Args, JsonSchema};
 
@@ -537,7 +542,7 @@ pub fn read(path: &Path) -> Result<(PlanFile, String), PlanError> {
     let origin = path.display().to_string();
     let shipped = crate::registry::files().find(|(name, _)| *name == origin && !path.exists());
     let text = shipped
-        .map_or_else(|| std::fs::read_to_string(path), |(_, text)| Ok(text.to_owned()))
+        .map_or_else(|| text::read(File::open(path)?, MAX_PLAN_BYTES), |(_, text)| Ok(text.to_owned()))
         .map_err(|cause| PlanError { origin: origin.clone(), line: None, reason: cause.to_string() })?;
     parse(&origin, &text).map(|file| (file, text))
 }

@@ -1,14 +1,14 @@
 //! The text that the user gives to a workload.
 
 use std::fs::File;
-use std::io::Read;
 use std::path::Path;
 use std::sync::Arc;
 
+use rashomon_core::text;
+
 use crate::System;
 
-/// Maximum number of bytes that are read. Every workload has a lower limit, so a longer file is refused and
-/// never silently truncated.
+/// Maximum size of the file in bytes. Every workload has a lower limit of its own.
 const MAX_BYTES: u64 = 16 << 20;
 
 /// The first workload of a system that takes an input.
@@ -34,10 +34,8 @@ impl Input {
         if !metadata.is_file() {
             return Err(wrong(&"it is not a regular file"));
         }
-        let mut text = String::new();
-        File::open(file)
-            .and_then(|file| file.take(MAX_BYTES).read_to_string(&mut text))
-            .map_err(|error| wrong(&error))?;
+        let text =
+            File::open(file).and_then(|file| text::read(file, MAX_BYTES)).map_err(|error| wrong(&error))?;
         match system.workload(workload).and_then(|info| (info.make)().set_input(&text)) {
             Some(Ok(())) => Ok(Input { file: file.to_owned(), text: text.into() }),
             Some(Err(reason)) => Err(wrong(&reason)),

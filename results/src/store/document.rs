@@ -1,9 +1,10 @@
 //! JSON files that are written as a whole and have a version.
 
 use std::fs::{self, File};
-use std::io::Read;
+use std::io::ErrorKind;
 use std::path::Path;
 
+use rashomon_core::text;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
@@ -61,14 +62,14 @@ pub(crate) fn read_at_most<T: DeserializeOwned>(
 ) -> Result<Option<T>, StoreError> {
     let source = match File::open(file) {
         Ok(source) => source,
-        Err(error) if error.kind() == std::io::ErrorKind::NotFound => return Ok(None),
+        Err(error) if error.kind() == ErrorKind::NotFound => return Ok(None),
         Err(error) => return Err(StoreError::io(file, "opening")(error)),
     };
-    let mut bytes = Vec::new();
-    source.take(largest + 1).read_to_end(&mut bytes).map_err(StoreError::io(file, "reading"))?;
-    if bytes.len() as u64 > largest {
-        return Err(StoreError::malformed(file, 1, format!("more than {largest} bytes: not a {what}")));
-    }
+    let bytes = text::read(source, largest).map_err(|error| match error.kind() {
+        ErrorKind::InvalidData | ErrorKind::FileTooLarge => StoreError::malformed(file, 1, error.to_string()),
+        _ => StoreError::io(file, "reading")(error),
+    })?;
+    let bytes = bytes.into_bytes();
     check_version(file, &bytes, what)?;
     serde_json::from_slice(&bytes).map(Some).map_err(|error| StoreError::json(file, 1, &error))
 }

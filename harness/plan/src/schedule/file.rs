@@ -14,13 +14,12 @@ use serde::{Deserialize, Serialize};
 use serde_json::value::RawValue;
 
 use super::{Schedule, ScheduledOp};
+use crate::file::MAX_PLAN_BYTES;
 use crate::{
     Capabilities, Faults, Machine, Nemesis, Plan, PlanError, PlanFile, RecordedFault, check_recorded, exists,
     line_of, plain, registry,
 };
 
-/// Maximum size of a schedule file, in bytes.
-const LARGEST: u64 = 64 << 20;
 /// Maximum number of operations, and of messages.
 const MAX: usize = 200_000;
 /// The highest number of a client.
@@ -76,21 +75,21 @@ struct MessageLine {
 pub fn is_schedule(path: &Path) -> bool {
     // Look only at regular files. A pipe can be read only once, and the caller still needs its content.
     path.is_file()
-        && std::fs::read_to_string(path).is_ok_and(|text| {
+        && read_text(path).is_ok_and(|text| {
             serde_json::from_str::<BTreeMap<String, &RawValue>>(&text)
                 .map_or_else(|_| text.contains("\"plan\":"), |fields| fields.contains_key("plan"))
         })
+}
+
+fn read_text(path: &Path) -> std::io::Result<String> {
+    rashomon_core::text::read(std::fs::File::open(path)?, MAX_PLAN_BYTES)
 }
 
 /// Reads a schedule, for a run on this machine.
 pub fn read(path: &Path, machine: Machine) -> Result<Schedule, PlanError> {
     let origin = path.display().to_string();
     let wrong = |reason: String| PlanError { origin: origin.clone(), line: None, reason };
-    let length = std::fs::metadata(path).map_err(|error| wrong(error.to_string()))?.len();
-    if length > LARGEST {
-        return Err(wrong(format!("more than {LARGEST} bytes: not a schedule")));
-    }
-    let text = std::fs::read_to_string(path).map_err(|error| wrong(error.to_string()))?;
+    let text = read_text(path).map_err(|error| wrong(error.to_string()))?;
     parse_for(&origin, &text, machine)
 }
 

@@ -34,8 +34,8 @@ impl BuildContext {
         let root = PathBuf::from(build.context.as_ref()?);
         let dockerfile = build.dockerfile.as_deref().unwrap_or_default();
         let names = [&format!("{dockerfile}.dockerignore"), ".dockerignore"];
-        let patterns =
-            names.iter().find_map(|name| fs::read_to_string(root.join(name)).ok()).unwrap_or_default();
+        let patterns = names.iter().find_map(|name| fs::read(root.join(name)).ok()).unwrap_or_default();
+        let patterns = rashomon_core::text::prefix(&patterns);
         let path = |line: &str| root.join(line.trim().trim_start_matches("**/").trim_start_matches('/'));
         let mut ignored: Vec<PathBuf> = Vec::new();
         for line in patterns.lines() {

@@ -58,8 +58,9 @@ impl Project {
             // Skip hidden files: CI configurations such as `.gitlab-ci.yml` have a key `services` too.
             file.file_name().is_some_and(|name| !name.to_string_lossy().starts_with('.'))
                 && file.extension().is_some_and(|extension| extension == "yaml" || extension == "yml")
-                && std::fs::read_to_string(file)
-                    .is_ok_and(|text| text.lines().any(|line| line.starts_with("services:")))
+                && std::fs::read(file).is_ok_and(|bytes| {
+                    rashomon_core::text::prefix(&bytes).lines().any(|line| line.starts_with("services:"))
+                })
         };
         let mut files = folder.read_dir().ok()?.flatten().map(|entry| entry.path()).filter(has_services);
         files.next().filter(|_| files.next().is_none())

@@ -2,12 +2,11 @@
 
 use std::collections::BTreeMap;
 use std::fs::File;
-use std::io::Read;
 use std::path::{Path, PathBuf};
 use std::rc::Rc;
 
 use rashomon_adapters::fields::{Field, ProgramError, Scope, Source, Table};
-use rashomon_core::unknown;
+use rashomon_core::{text, unknown};
 
 use super::keys::FILE;
 use super::role_bases;
@@ -154,12 +153,7 @@ fn too_deep(base: &Field) -> ProgramError {
 }
 
 fn read_text(path: &Path) -> Result<String, String> {
-    let mut text = String::new();
-    match File::open(path).and_then(|file| file.take(MAX_FILE + 1).read_to_string(&mut text)) {
-        Ok(size) if size as u64 > MAX_FILE => Err(format!("it has more than {MAX_FILE} bytes")),
-        Ok(_) => Ok(text),
-        Err(error) => Err(error.to_string()),
-    }
+    File::open(path).and_then(|file| text::read(file, MAX_FILE)).map_err(|error| error.to_string())
 }
 
 /// A table's bases, deepest first, followed by the table itself.

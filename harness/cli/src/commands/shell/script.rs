@@ -3,6 +3,7 @@
 use std::io::{self, BufRead, Read};
 use std::sync::mpsc::{Receiver, TryRecvError, sync_channel};
 
+use rashomon_core::text;
 use rashomon_run::interpreter::shell::{Console, Input};
 
 use crate::output::terminal;
@@ -11,7 +12,7 @@ use crate::output::terminal;
 const MAX_LINE: u64 = 1 << 20;
 
 pub(super) struct Script {
-    lines: Receiver<String>,
+    lines: Receiver<Input>,
     /// Whether standard output is reserved for the verdict.
     is_json: bool,
 }
@@ -20,18 +21,24 @@ impl Script {
     pub(super) fn new(is_json: bool) -> Script {
         let (sender, lines) = sync_channel(16);
         std::thread::spawn(move || {
-            loop {
-                let mut line = Vec::new();
-                match io::stdin().lock().take(MAX_LINE).read_until(b'\n', &mut line) {
+            let mut script = text::Reader::new(io::stdin().lock());
+            let reason = loop {
+                let mut line = String::new();
+                match script.by_ref().take(MAX_LINE).read_line(&mut line) {
                     Ok(0) => return,
                     Ok(length) if length as u64 == MAX_LINE => {
-                        return errln!("error: standard input: a line has more than {MAX_LINE} bytes");
+                        break format!("the line has more than {MAX_LINE} bytes, which is the limit");
                     }
-                    Ok(_) if sender.send(String::from_utf8_lossy(&line).trim().to_owned()).is_ok() => {}
-                    Ok(_) => return,
-                    Err(error) => return errln!("error: standard input: {error}"),
+                    Ok(_) => {}
+                    Err(error) => break error.to_string(),
                 }
-            }
+                // A line may also end with CR alone.
+                let mut lines = line.trim_end_matches(['\r', '\n']).split('\r');
+                if !lines.all(|line| sender.send(Input::Line(line.trim().to_owned())).is_ok()) {
+                    return;
+                }
+            };
+            let _ = sender.send(Input::Unreadable(reason));
         });
         Script { lines, is_json }
     }
@@ -42,7 +49,7 @@ impl Console for Script {
 
     fn read(&mut self) -> Input {
         match self.lines.try_recv() {
-            Ok(line) => {
+            Ok(Input::Line(line)) => {
                 self.print(&if line.is_empty() || line.starts_with('#') {
                     line.clone()
                 } else {
@@ -50,6 +57,7 @@ impl Console for Script {
                 });
                 Input::Line(line)
             }
+            Ok(other) => other,
             Err(TryRecvError::Empty) => Input::Pending,
             Err(TryRecvError::Disconnected) => Input::End,
         }

@@ -99,9 +99,9 @@ impl Shell {
             number += 1;
             let start = run.now();
             let place = if is_interactive { String::new() } else { format!("line {number}: ") };
-            let result = match self.language.parse(&line, run.plan()) {
-                Ok(Command::Quit) => break,
-                Ok(command) => {
+            let result = match line.and_then(|line| Ok((self.language.parse(&line, run.plan())?, line))) {
+                Ok((Command::Quit, _)) => break,
+                Ok((command, line)) => {
                     self.line = line;
                     self.execute(run, command)
                 }
@@ -141,7 +141,7 @@ impl Shell {
         Err(Halt::Ended(Ended::Shell))
     }
 
-    fn read_line(&mut self, run: &mut Interpreter<'_>) -> Step<Option<String>> {
+    fn read_line(&mut self, run: &mut Interpreter<'_>) -> Step<Option<Result<String, String>>> {
         let start = run.now();
         loop {
             match self.console.read() {
@@ -149,12 +149,13 @@ impl Shell {
                     self.poll(run, None)?;
                 }
                 Input::End => return Ok(None),
+                Input::Unreadable(reason) => return Ok(Some(Err(reason))),
                 Input::Line(line) => {
                     let pause = run.now().since(start);
                     if pause > PAUSE && !self.script.is_empty() {
                         let _ = writeln!(self.script, "sleep {}ms", pause.as_millis());
                     }
-                    return Ok(Some(line));
+                    return Ok(Some(Ok(line)));
                 }
             }
         }

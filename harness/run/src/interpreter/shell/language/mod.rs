@@ -46,6 +46,8 @@ pub enum Input {
     Pending,
     /// A line.
     Line(String),
+    /// The next line cannot be read, for this reason. The script ends with it.
+    Unreadable(String),
     /// There are no more lines.
     End,
 }
