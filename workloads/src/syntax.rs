@@ -291,7 +291,7 @@ impl Argument {
 
 /// Parses a word as JSON, or takes it as a string if it is not JSON.
 fn any(word: &str) -> Value {
-    word.parse().unwrap_or_else(|_| word.into())
+    rashomon_core::json::parse(word).unwrap_or_else(|_| word.into())
 }
 
 /// Formats a value as a user would enter it in the shell.

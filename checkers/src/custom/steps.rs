@@ -86,7 +86,7 @@ impl Steps {
         let wrong = |reason: String| format!("{reason}\nthe question was: {question:.400}");
         self.questions += 1;
         let line = (self.oracle)(&question).map_err(wrong)?;
-        let answer: Value = serde_json::from_str(&line).unwrap_or_default();
+        let answer: Value = rashomon_core::json::parse(&line).unwrap_or_default();
         let Some(states) = answer["states"].as_array() else {
             return Err(wrong(format!("printed `{line:.200}`, and not {{\"states\": [...]}}")));
         };

@@ -117,7 +117,7 @@ enum Reply {
 }
 
 fn parse(line: &[u8], msg_id: u64) -> Reply {
-    let mut body: Body = match serde_json::from_slice(line) {
+    let mut body: Body = match rashomon_core::json::parse_object(line) {
         Ok(body) => body,
         Err(error) => return Reply::Invalid(error.to_string()),
     };

@@ -205,6 +205,11 @@ impl Field {
         Ok(json.of_request(&rashomon_core::Map::new()))
     }
 
+    /// Like [`Field::json`], for a value that is compared with replies, in which `1.0` is `1`.
+    pub(crate) fn expected_json(&self) -> Result<Value, ProgramError> {
+        rashomon_core::json::parse(self.json()?.to_string()).map_err(|error| self.error(error))
+    }
+
     /// The value as JSON. Its strings may have placeholders for the request fields in `fields`.
     pub(crate) fn json_template(&self, fields: &[&str]) -> Result<JsonTemplate, ProgramError> {
         let below = |field: &Field| {

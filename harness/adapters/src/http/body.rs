@@ -20,7 +20,7 @@ pub(super) struct Conditions {
 impl Conditions {
     pub(super) fn read(table: &mut Table, key: &'static str) -> Result<Conditions, ProgramError> {
         let place = table.clone().take(key).map(|field| field.place()).unwrap_or_default();
-        let entry = |field: &Field| Ok((Selector::read(field, &field.name)?, field.json()?));
+        let entry = |field: &Field| Ok((Selector::read(field, &field.name)?, field.expected_json()?));
         Ok(Conditions { entries: table.entries(key)?.iter().map(entry).collect::<Result<_, _>>()?, place })
     }
 
@@ -30,7 +30,7 @@ impl Conditions {
         if self.entries.is_empty() {
             return false;
         }
-        let document = serde_json::from_slice::<Value>(body).ok();
+        let document = rashomon_core::json::parse(body).ok();
         self.entries.iter().any(|(selector, expected)| {
             let text = (selector.is_whole_body() && (expected != ANY || document.is_none()))
                 .then(|| Value::from(String::from_utf8_lossy(body).trim()));
@@ -86,7 +86,7 @@ impl ErrorRules {
         if !self.has_standard_forms {
             return false;
         }
-        let Ok(document) = serde_json::from_slice::<Value>(body) else { return false };
+        let Ok(document) = rashomon_core::json::parse(body) else { return false };
         let Some(name) = error_field(&document) else { return false };
         let error = json!({name: document[name]});
         !selectors

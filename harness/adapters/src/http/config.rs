@@ -212,7 +212,7 @@ impl HttpRequest {
             table
                 .entries(key)?
                 .iter()
-                .map(|value| Ok((Selector::read(value, &value.name)?, value.json()?)))
+                .map(|value| Ok((Selector::read(value, &value.name)?, value.expected_json()?)))
                 .collect()
         };
         let (expect, eventually) = (conditions("expect")?, conditions("eventually")?);

@@ -126,7 +126,7 @@ impl Session {
             return Err(reply.to_string());
         }
         let text = || String::from_utf8_lossy(reply.body).trim().into();
-        let document: Value = serde_json::from_slice(reply.body).unwrap_or_else(|_| text());
+        let document: Value = rashomon_core::json::parse(reply.body).unwrap_or_else(|_| text());
         hide_other_tokens(&document);
         let masked = without_strings(&document).to_string();
         let reply = HttpReply { body: masked.as_bytes(), ..*reply };

@@ -142,7 +142,7 @@ impl HttpReply<'_> {
     }
 
     fn document(&self, expressed: &HttpRequest) -> Result<Value, Attempt> {
-        serde_json::from_slice(self.body).or_else(|error| {
+        rashomon_core::json::parse(self.body).or_else(|error| {
             // A store of plain text returns the padded values of `value-size` without quotes, which is not
             // valid JSON.
             let plain = String::from_utf8_lossy(self.body);
@@ -162,7 +162,7 @@ impl HttpReply<'_> {
     /// An error message for the first required selector of `expect` that matches nothing in a successful
     /// reply.
     pub(super) fn unmatched(&self, expect: &[(Selector, Value)]) -> Option<String> {
-        let document = serde_json::from_slice(self.body).ok().filter(|_| self.status.is_success())?;
+        let document = rashomon_core::json::parse(self.body).ok().filter(|_| self.status.is_success())?;
         let is_missing = |selector: &&Selector| !selector.is_optional && selector.all(&document).is_empty();
         expect.iter().map(|(selector, _)| selector).find(is_missing).map(|selector| self.lacks(selector))
     }

@@ -241,7 +241,7 @@ fn last_word(subject: &str) -> Value {
     if let Some((number, size)) = parse_header(word) {
         return padded(number, size).into();
     }
-    serde_json::from_str(word).unwrap_or_else(|_| Value::from(word))
+    rashomon_core::json::parse(word).unwrap_or_else(|_| Value::from(word))
 }
 
 /// The elements of a set, from the subjects of the stream. A stream that does not exist has none.
@@ -321,7 +321,7 @@ fn parse(input: &mut &[u8]) -> Result<Received, Unparsed> {
             after = rest;
             let content = &content[..size];
             let message = if *kind == "MSG" {
-                Message::Json(serde_json::from_slice(content).map_err(|_| invalid())?)
+                Message::Json(rashomon_core::json::parse(content).map_err(|_| invalid())?)
             } else if content.starts_with(b"NATS/1.0 503") {
                 Message::NoResponders
             } else {

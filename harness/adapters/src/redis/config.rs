@@ -65,7 +65,7 @@ impl RedisRequest {
         let (command, expect) = if field.is_table() {
             let mut table = field.table("the request")?.with(&REDIS_REQUEST);
             let command = table.need("command")?.command(&placeholders)?;
-            let expect = table.take("expect").map(|value| value.json()).transpose()?;
+            let expect = table.take("expect").map(|value| value.expected_json()).transpose()?;
             table.end()?;
             (command, expect)
         } else {

@@ -37,7 +37,8 @@ impl<'a> Message<'a> {
     /// Parses the body. Its syntax is known to be right, but a number may still be out of range, or the
     /// nesting too deep.
     pub(super) fn body(&self) -> Result<Body, String> {
-        serde_json::from_str(self.body.get()).map_err(|error| format!("its body cannot be read: {error}"))
+        rashomon_core::json::parse_object(self.body.get())
+            .map_err(|error| format!("its body cannot be read: {error}"))
     }
 
     /// The type of the body, for the trace.

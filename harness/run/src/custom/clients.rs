@@ -127,7 +127,7 @@ impl Clients {
         let wrong = |reason: &str| {
             format!("printed `{:.200}`: {reason}", rashomon_system_file::secrets::redact(&line))
         };
-        let answer: Value = line.parse().map_err(|_| wrong("that is not JSON"))?;
+        let answer = rashomon_core::json::parse(&line).map_err(|_| wrong("that is not JSON"))?;
         if answer.is_null() {
             return Ok(None);
         }

@@ -10,7 +10,7 @@ use std::time::{Duration, Instant};
 
 use rashomon_checkers::Budget;
 use rashomon_checkers::custom::{self, CHECK, MODEL};
-use rashomon_core::{History, Value, Verdict};
+use rashomon_core::{History, Verdict};
 use rashomon_live::command::{LineProtocol, Task, TaskError};
 use rashomon_system_file::{CommandTemplate, CustomWorkload, Program, secrets};
 use rashomon_verdict::Commands;
@@ -141,7 +141,7 @@ fn check_redacted(
                 let question = redactions.restore(question.parse().expect("a question is JSON"));
                 let line = model.ask(&question.to_string()).map_err(|error| error.to_string())?;
                 // Redact the states of the model, since the verdict may show them.
-                let Ok(mut answer) = line.parse::<Value>() else { return Ok(line) };
+                let Ok(mut answer) = rashomon_core::json::parse(&line) else { return Ok(line) };
                 if let Some(states) = answer.get_mut("states") {
                     *states = redactions.redact(states.take());
                 }

@@ -148,7 +148,7 @@ fn info(source: &Source, arguments: &CheckArguments) -> RunInfo {
 
 fn question(arguments: &CheckArguments) -> Result<Question, String> {
     let parse = |text: &String| {
-        serde_json::from_str(text)
+        rashomon_core::json::parse(text)
             .map_err(|error| format!("--initial: `{text}` is not JSON; a string needs quotes: {error}"))
     };
     let initial = arguments.initial.as_ref().map(parse).transpose()?;
