@@ -15,7 +15,7 @@ ALLOWED = {
         {r"comparison-\d{8}T\d{6}Z(-\d+)*": "runs", r".+-\d{8}T\d{6}Z(-\d+)*": "run", "plots": "plots"},
     ),
     "run": (
-        r"""(plan|facts|verdict|network|state|system|shrunk)\.json (history|schedule|recovery|trace)\.jsonl
+        r"""(plan|facts|verdict|error|network|state|system|shrunk)\.json (history|schedule|recovery|trace)\.jsonl
         report\.html junit\.xml (harness|setup|load|verify)\.log (script|input|counts)\.txt continued""",
         {"nodes": "nodes", "original": "run", "control-run|shrunk": "runs"},
     ),

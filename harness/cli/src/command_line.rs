@@ -1,14 +1,21 @@
 //! The command line as a whole. Each command declares its own flags.
 
+use std::path::Path;
+
 use clap::error::ErrorKind;
 use clap::parser::ValueSource;
 use clap::{CommandFactory, FromArgMatches, Parser, Subcommand};
 
+use crate::commands::explore::ExploreArguments;
+use crate::commands::maelstrom::flags::{MaelstromArguments, MaelstromCommand};
+use crate::commands::sim::SimArguments;
+use crate::commands::test::TestArguments;
 use crate::commands::{
-    check, compare, completions, convert, docs, doctor, exec, explore, generate, heal, list, maelstrom,
-    merge, new, node, report, shell, shrink, sim, test, zoo,
+    check, compare, completions, convert, docs, doctor, exec, generate, heal, list, merge, new, node, report,
+    shell, shrink, zoo,
 };
 use crate::kubernetes::shard::ShardCommand;
+use crate::output::flags::FileArguments;
 use crate::output::help;
 
 /// The text of `--version`. For published binaries, `deploy/dist.sh` sets a version that includes the commit.
@@ -93,9 +100,9 @@ impl Arguments {
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum Command {
-    Test(test::TestArguments),
+    Test(TestArguments),
     Shell(shell::ShellArguments),
-    Explore(explore::ExploreArguments),
+    Explore(ExploreArguments),
     Shrink(shrink::ShrinkArguments),
     New(new::NewArguments),
     /// Print the JSON Schema of system files, with which an editor completes their keys.
@@ -107,9 +114,9 @@ pub(crate) enum Command {
     Exec(exec::ExecArguments),
     Heal(heal::HealArguments),
     Compare(compare::flags::CompareArguments),
-    Sim(sim::SimArguments),
+    Sim(SimArguments),
     Zoo(zoo::ZooArguments),
-    Maelstrom(maelstrom::flags::MaelstromArguments),
+    Maelstrom(MaelstromArguments),
     Merge(merge::MergeArguments),
     Check(check::flags::CheckArguments),
     Convert(convert::ConvertArguments),
@@ -123,4 +130,25 @@ pub(crate) enum Command {
     Node(node::NodeArguments),
     #[command(hide = true, subcommand)]
     Shard(ShardCommand),
+}
+
+impl Command {
+    /// The files for a CI system, if the command has results, and the folder whose index lists its runs.
+    pub(crate) fn outputs(&self) -> Option<(&FileArguments, Option<&Path>)> {
+        let output = match self {
+            Command::Test(TestArguments { output, kubernetes, .. })
+            | Command::Explore(ExploreArguments { output, kubernetes, .. })
+            | Command::Sim(SimArguments { output, kubernetes, .. }) => {
+                Some(output).filter(|_| !kubernetes.print_manifests)?
+            }
+            Command::Shell(shell) => &shell.output,
+            Command::Zoo(zoo) => &zoo.output,
+            Command::Maelstrom(MaelstromArguments { command: MaelstromCommand::Test(test) }) => &test.output,
+            Command::Compare(compare) => return Some((&compare.files, None)),
+            Command::Merge(merge) => return Some((&merge.files, None)),
+            Command::Check(check) => return Some((&check.results, None)),
+            _ => return None,
+        };
+        Some((&output.files, Some(&output.out)))
+    }
 }

@@ -8,6 +8,7 @@ use rashomon_live::Subprocess;
 use crate::command_line::{Arguments, Command};
 use crate::commands::maelstrom::flags::MaelstromCommand;
 use crate::exit::{CommandError, Exit, fail};
+use crate::output::ending;
 use crate::{Extensions, commands, kubernetes, output};
 
 /// Runs the `rashomon` command line, with the systems, workloads and checkers of `extensions` added to the
@@ -31,6 +32,7 @@ pub fn main_with(extensions: Extensions) -> ExitCode {
         };
         return std::panic::catch_unwind(run).unwrap_or(Exit::Harness).into();
     }
+    rashomon_run::before_stuck_exit(ending::finish_stuck);
     rashomon_results::store::set_redactor(rashomon_system_file::secrets::redact_file);
     if let Err(error) = rashomon_plan::registry::extend(with_builtin(extensions)) {
         return fail(Exit::Usage, &error).into();
@@ -41,18 +43,22 @@ pub fn main_with(extensions: Extensions) -> ExitCode {
             std::panic::catch_unwind(|| dispatch(arguments.command).unwrap_or_else(|error| error.report()))
                 .unwrap_or(Exit::Harness)
         }
-        Err(error) => {
+        Err(error) if matches!(error.kind(), ErrorKind::DisplayHelp | ErrorKind::DisplayVersion) => {
             // Nothing can be done about a closed terminal.
             let _ = error.print();
-            match error.kind() {
-                ErrorKind::DisplayHelp | ErrorKind::DisplayVersion => Exit::Valid,
-                _ => Exit::Usage,
-            }
+            Exit::Valid
+        }
+        Err(error) => {
+            let message = error.to_string();
+            errln!("{}", message.trim_end());
+            ending::begin_unparsed();
+            ending::report_error(message.trim_start_matches("error: ").lines().take(1).collect());
+            Exit::Usage
         }
     };
     // Failing to print the verdict is a harness failure.
     let exit = if output::terminal::is_complete() { exit } else { Exit::Harness };
-    exit.into()
+    ending::finish(exit).into()
 }
 
 /// Adds the systems that come with Rashomon.
@@ -72,6 +78,9 @@ fn is_cpu_bound(command: &Command) -> bool {
 }
 
 fn dispatch(command: Command) -> Result<Exit, CommandError> {
+    if let Some((files, runs)) = command.outputs() {
+        ending::begin(files, runs)?;
+    }
     if let Some(task) = kubernetes::Task::of(&command)? {
         return kubernetes::run(&task);
     }
@@ -90,10 +99,10 @@ fn dispatch(command: Command) -> Result<Exit, CommandError> {
         Command::Maelstrom(arguments) => match arguments.command {
             MaelstromCommand::Test(arguments) => commands::maelstrom::test(&arguments)?,
         },
-        Command::Merge(arguments) => commands::merge::run(&arguments),
-        Command::Check(arguments) => commands::check::run(&arguments),
-        Command::Convert(arguments) => commands::convert::run(&arguments),
-        Command::Generate(arguments) => commands::generate::run(&arguments),
+        Command::Merge(arguments) => commands::merge::run(&arguments)?,
+        Command::Check(arguments) => commands::check::run(&arguments)?,
+        Command::Convert(arguments) => commands::convert::run(&arguments)?,
+        Command::Generate(arguments) => commands::generate::run(&arguments)?,
         Command::List(arguments) => commands::list::run(&arguments),
         Command::Docs(arguments) => commands::docs::run(&arguments),
         Command::Doctor(arguments) => commands::doctor::run(&arguments),

@@ -14,10 +14,10 @@ use rashomon_run::{FinishedRun, RunError, Settings, TimeBudget};
 use rashomon_search::side_by_side;
 use rashomon_search::sweep::Sweep;
 
-use crate::exit::CommandError;
+use crate::exit::{CommandError, Exit, fail};
 use crate::kubernetes::REPEAT_WITH;
 use crate::output::flags::OutputArguments;
-use crate::output::progress;
+use crate::output::{ending, progress};
 
 #[derive(Clone)]
 pub(crate) struct Driver {
@@ -61,6 +61,7 @@ impl Driver {
         ctrlc::set_handler(move || {
             if flag.swap(true, Ordering::Relaxed) {
                 progress::clear_before_exit();
+                ending::finish(fail(Exit::Harness, &"interrupted twice"));
                 std::process::exit(255);
             }
             for flag in flags_of_parts.lock().unwrap_or_else(PoisonError::into_inner).iter() {

@@ -6,6 +6,8 @@ use rashomon_plan::PlanError;
 use rashomon_results::Status;
 use rashomon_run::RunError;
 
+use crate::output::ending;
+
 /// How the program ends, from good to bad: of several runs the worst decides.
 ///
 /// No other code reaches the shell. A panic's 101, clap's 2 and a returned error's 1 could be mistaken for
@@ -52,9 +54,10 @@ impl From<Exit> for ExitCode {
     }
 }
 
-/// Prints the error, and returns `exit`.
+/// Prints the error, records it for a CI system, and returns `exit`.
 pub(crate) fn fail(exit: Exit, error: &dyn std::fmt::Display) -> Exit {
     errln!("error: {error}");
+    ending::report_error(error.to_string());
     exit
 }
 

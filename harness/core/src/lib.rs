@@ -63,6 +63,7 @@ mod backtrace;
 mod errors;
 mod excerpt;
 mod exit;
+mod inert;
 mod parse_error;
 mod plain;
 #[cfg(feature = "schema")]
@@ -93,6 +94,7 @@ pub use gate::Gate;
 pub use generator::{Generator, Next};
 pub use history::{History, HistoryError};
 pub use id::{FaultId, Link, NodeId, Process, RunId};
+pub use inert::{inert, is_control};
 pub use invariant::{Invariant, Violation};
 pub use links::{Links, is_transport};
 pub use machine::{DataOutside, DiskKind, FabricKind};

@@ -13,9 +13,6 @@ use crate::check::Limits;
 use crate::thresholds::MAX_CONTROL_RUNS;
 use crate::{CONTROL_RUN, CheckedRun, Commands, Facts, clusters, judge, without_facts};
 
-const UNFINISHED: &str =
-    "the run did not finish, so it has no facts.json. Its history.jsonl can be checked alone";
-
 /// Finds the commands for the run in a folder, given the name of its workload.
 pub type FindCommands<'a> = dyn Fn(&RunFolder, &str) -> Option<Box<dyn Commands>> + 'a;
 
@@ -115,7 +112,9 @@ pub fn other_clusters(folder: &RunFolder) -> Vec<RunFolder> {
 
 fn judge_one(folder: &RunFolder, options: Options<'_>, control_runs: u8) -> Result<JudgedRun, StoreError> {
     let Some(mut facts) = folder.facts()?.map(Facts::with_custom_faults) else {
-        return Ok(JudgedRun::unknown(folder, &UNFINISHED));
+        let why = folder.why_no_verdict();
+        let reason = format!("the run did not finish, so only its history.jsonl can be checked: {why}");
+        return Ok(JudgedRun::unknown(folder, &reason));
     };
     if let Some(known) = options.known {
         facts.rules.known = known.to_vec();

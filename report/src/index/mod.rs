@@ -16,10 +16,14 @@ use std::time::Duration;
 use maud::{DOCTYPE, Markup, PreEscaped, html};
 use rashomon_results::describe;
 use rashomon_results::plan::PlanView;
-use rashomon_results::store::document;
+use rashomon_results::store::{check_own, document};
 use rashomon_results::{Case, RunFolder, RunInfo, Status, StoreError, Suite, SuiteSystem, UntestedFault};
 use rashomon_results::{assertions, untested};
 use serde::Deserialize;
+
+/// The name of the page in its folder.
+pub const FILE: &str = "index.html";
+const TITLE: &str = "Results - Rashomon";
 
 pub(crate) const STYLE: &str = include_str!("index.css");
 const SCRIPT: &str = include_str!("index.js");
@@ -45,13 +49,24 @@ struct Row {
     untested_faults: Vec<UntestedFault>,
 }
 
+/// Fails if the folder `out` has a page of the user with the name of the index.
+pub fn check(out: &Path) -> Result<(), StoreError> {
+    check_own(&out.join(FILE), |head| head.contains(&format!("<title>{TITLE}</title>")))
+}
+
 /// Writes the page for all runs in the folder `out`.
 pub fn write(out: &Path) -> Result<PathBuf, StoreError> {
+    write_with(out, &[])
+}
+
+/// Like [`write()`], with the `problems` of a command that has stored no results. The next page drops them.
+pub fn write_with(out: &Path, problems: &[String]) -> Result<PathBuf, StoreError> {
+    check(out)?;
     let lock = out.join(".index.lock");
     let held = File::create(&lock).map_err(StoreError::io(&lock, "making the lock of the index"))?;
     held.lock().map_err(StoreError::io(&lock, "waiting for the lock of the index"))?;
-    let file = out.join("index.html");
-    document::write_whole(&file, render(&read(out)?).as_bytes())?;
+    let file = out.join(FILE);
+    document::write_whole(&file, render(&read(out, problems.to_vec())?).as_bytes())?;
     Ok(file)
 }
 
@@ -64,8 +79,8 @@ struct Contents {
     whole: Suite,
 }
 
-fn read(out: &Path) -> Result<Contents, StoreError> {
-    let (mut suites, mut problems) = (Vec::new(), Vec::new());
+fn read(out: &Path, mut problems: Vec<String>) -> Result<Contents, StoreError> {
+    let mut suites = Vec::new();
     for file in Suite::files(out)? {
         match Suite::read(&file) {
             Ok(suite) => suites.extend(suite),
@@ -73,6 +88,7 @@ fn read(out: &Path) -> Result<Contents, StoreError> {
             Err(error) => problems.push(error.to_string()),
         }
     }
+    let mut suites = Suite::without_repeats(suites);
     let mut rows: Vec<Row> = suites.iter().filter_map(of_suite).collect();
     let mut listed = BTreeMap::new();
     for case in suites.iter_mut().flat_map(|suite| &mut suite.cases) {
@@ -136,7 +152,7 @@ fn of_run(run: &RunFolder) -> Row {
     let verdict: Result<Option<Row>, StoreError> = document::read(&run.verdict_file(), "verdict");
     let row = verdict
         .map_err(|error| error.to_string())
-        .and_then(|row| row.ok_or_else(|| "no verdict: the run is in progress, or was killed".to_owned()));
+        .and_then(|row| row.ok_or_else(|| format!("no verdict: {}", run.why_no_verdict())));
     let mut row = row.unwrap_or_else(|summary| Row {
         status: None,
         summary,
@@ -185,7 +201,7 @@ fn render(Contents { rows, whole }: &Contents) -> String {
                 meta http-equiv="Content-Security-Policy" content=(POLICY);
                 meta name="viewport" content="width=device-width, initial-scale=1";
                 meta name="color-scheme" content="light dark";
-                title { "Results - Rashomon" }
+                title { (TITLE) }
                 style { (PreEscaped(STYLE)) }
             }
             body {

@@ -6,7 +6,7 @@ use rashomon_core::{Anomaly, History};
 use rashomon_results::faults::FaultSpan;
 use rashomon_results::headline;
 use rashomon_results::logs::Source;
-use rashomon_results::markdown::text;
+use rashomon_results::markdown::{MAX_BLOCK, block, text};
 use rashomon_results::plan::PlanView;
 use rashomon_results::{Finding, RunFolder, RunVerdict};
 use rashomon_results::{describe, terminal};
@@ -14,9 +14,6 @@ use rashomon_results::{describe, terminal};
 use super::parts::Loaded;
 use super::{Parts, crashes, logs};
 
-/// Maximum size in bytes of a block of code, and of all configuration files. Trackers limit the size of a
-/// report.
-const MAX_BLOCK: usize = 20_000;
 /// The budget for log lines in bytes.
 const LOG_BUDGET: usize = 15_000;
 /// Maximum number of faults in the steps.
@@ -165,26 +162,7 @@ fn log_lines(run: &RunFolder, parts: &Parts<'_>, anomaly: &Anomaly, spans: &[Fau
     format!("Times are seconds since the start of the test.\n\n{}", block("text", &lines.join("\n")))
 }
 
-/// A block of code, with a fence that its content cannot close. Empty if the content is.
-fn block(language: &str, content: &str) -> String {
-    if content.is_empty() {
-        return String::new();
-    }
-    let content = describe::lines(content, MAX_BLOCK);
-    let longest = content.split(|c| c != '`').map(str::len).max().unwrap_or(0);
-    let fence = "`".repeat(longest.max(2) + 1);
-    format!("{fence}{language}\n{content}{fence}")
-}
-
 fn folded(name: &str, content: &str) -> String {
     let name = maud::html! { (describe::clean(name, 200)) }.into_string();
     format!("<details><summary>{name}</summary>\n\n{}\n\n</details>", block("text", content))
-}
-
-#[cfg(test)]
-mod tests {
-    #[test]
-    fn a_log_cannot_close_its_block() {
-        assert_eq!(super::block("text", "````\n# \x1b"), "`````text\n````\n# \\u{1b}\n`````");
-    }
 }

@@ -12,6 +12,7 @@ pub mod losses;
 pub mod measurement;
 pub mod plan;
 pub(crate) mod suite;
+mod repeats;
 pub mod systems;
 pub(crate) mod baseline;
 mod earlier;

@@ -437,8 +437,7 @@ impl Suite {
     /// Writes the suite beside the runs of a folder, as `suite-<name>-<time>.json`.
     pub fn write_beside_runs(&self, out: &Path) -> Result<PathBuf, StoreError> {
         fs::create_dir_all(out).map_err(StoreError::io(out, "making the folder of runs"))?;
-        let name =
-            RunFolder::name(&self.name.replace(|c: char| !c.is_ascii_alphanumeric(), "-"), SystemTime::now());
+        let name = RunFolder::name(&self.name, SystemTime::now());
         for number in 1.. {
             let more = if number == 1 { String::new() } else { format!("-{number}") };
             let file = out.join(format!("suite-{name}{more}.json"));

@@ -1,15 +1,20 @@
 //! JSON files that are written as a whole and have a version.
 
+<<<<<<< Updated upstream
 use std::fs::{self, File};
 use std::io::ErrorKind;
+=======
+use std::fs::File;
+use std::io::Read;
+>>>>>>> Stashed changes
 use std::path::Path;
 
 use rashomon_core::text;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
-use super::StoreError;
 use super::redaction::write_redacted;
+use super::{StoreError, WholeFile};
 
 /// Maximum document size in bytes. A plan or a verdict has only a few kilobytes.
 const LARGEST: u64 = 64 << 20;
@@ -19,21 +24,11 @@ pub(crate) const VERSION: u64 = 1;
 
 /// Writes UTF-8 text without its secrets to `file` atomically: a reader sees the old or the new content.
 pub fn write_whole(file: &Path, bytes: &[u8]) -> Result<(), StoreError> {
-    let mut name = file.as_os_str().to_owned();
-    name.push(".part");
-    let part = Path::new(&name);
-    let write = || {
-        let mut out = File::create(part)?;
+    let write = |mut out: WholeFile| {
         write_redacted(&mut out, bytes)?;
-        // A full disk may be reported only by the sync.
-        out.sync_data()
+        out.commit()
     };
-    let outcome = write().and_then(|()| fs::rename(part, file));
-    outcome.map_err(|error| {
-        // Remove the partial file, since the disk may be full.
-        let _ = fs::remove_file(part);
-        StoreError::io(file, "writing")(error)
-    })
+    WholeFile::create(file).and_then(write).map_err(StoreError::io(file, "writing"))
 }
 
 /// Writes a document as indented JSON with a final newline.
@@ -95,6 +90,8 @@ fn check_version(file: &Path, bytes: &[u8], what: &str) -> Result<(), StoreError
 
 #[cfg(test)]
 mod tests {
+    use std::fs;
+
     use super::*;
 
     #[derive(Debug, PartialEq, serde::Serialize, serde::Deserialize)]

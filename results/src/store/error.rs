@@ -29,7 +29,7 @@ pub enum StoreError {
         /// A description of the error.
         reason: String,
     },
-    /// The path is not the folder of a run.
+    /// The path is not the folder of a run, or not one of our files.
     #[error("{}: {reason}", path.display())]
     NotARun {
         /// The path.
@@ -43,6 +43,12 @@ impl StoreError {
     /// An error of the operating system while `doing` something with `file`, for `map_err`.
     pub fn io(file: &Path, doing: &'static str) -> impl FnOnce(io::Error) -> StoreError {
         move |source| StoreError::Io { file: file.to_owned(), doing, source }
+    }
+
+    /// An error for a file of the user that has the name of one of ours.
+    pub(crate) fn foreign(path: &Path) -> StoreError {
+        let reason = "Rashomon has not written this, and does not replace it".to_owned();
+        StoreError::NotARun { path: path.to_owned(), reason }
     }
 
     /// An error for a malformed line of `file`.

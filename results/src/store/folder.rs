@@ -6,20 +6,26 @@ use std::path::{Path, PathBuf};
 use std::time::SystemTime;
 
 use rashomon_core::{History, NodeId, NodeNames, RecordedView, Time};
+use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
+use super::latest::LATEST;
 use super::{
     HistoryWriter, Network, Schedule, ScheduleWriter, Shrunk, ShrunkFile, StateFile, StoreError, document,
 };
 use crate::RunVerdict;
 
-/// The name of the symbolic link to the latest run.
-const LATEST: &str = "latest";
-
 /// The folder of one run, and the paths in it.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct RunFolder {
     path: PathBuf,
+}
+
+/// The content of `error.json`.
+#[derive(Serialize, Deserialize)]
+struct ErrorFile {
+    version: u64,
+    error: String,
 }
 
 impl RunFolder {
@@ -33,6 +39,10 @@ impl RunFolder {
     /// Two runs of one second get the same name, and [`RunFolder::create`] refuses the second; see
     /// [`RunFolder::create_fresh`].
     pub fn name(system: &str, now: SystemTime) -> String {
+        /// Maximum length of the part before the time. A suite is named after all its files.
+        const MAX_SYSTEM: usize = 80;
+        let plain = |c: char| if c.is_ascii_alphanumeric() || "_.".contains(c) { c } else { '-' };
+        let system: String = system.trim_start_matches('.').chars().take(MAX_SYSTEM).map(plain).collect();
         let stamp = humantime::format_rfc3339_seconds(now).to_string();
         format!("{system}-{}", stamp.replace(['-', ':'], ""))
     }
@@ -45,11 +55,13 @@ impl RunFolder {
             return Err(StoreError::NotARun { path: out.to_owned(), reason });
         }
         fs::create_dir_all(out).map_err(StoreError::io(out, "making the folder of runs"))?;
+        RunFolder::check_latest(out)?;
         let path = out.join(id);
         fs::create_dir(&path).map_err(StoreError::io(&path, "making the folder of the run"))?;
         fs::create_dir(path.join("nodes")).map_err(StoreError::io(&path, "making a folder in it"))?;
-        point_latest(out, id)?;
-        Ok(RunFolder { path })
+        let run = RunFolder { path };
+        run.make_latest()?;
+        Ok(run)
     }
 
     /// Makes a folder for a run of `system` that begins now. Other runs of the same second get a number at
@@ -88,11 +100,6 @@ impl RunFolder {
         fs::remove_dir_all(&self.path).map_err(StoreError::io(&self.path, "deleting the run"))
     }
 
-    /// Points the link `latest` beside this folder to it.
-    pub fn make_latest(&self) -> Result<(), StoreError> {
-        point_latest(self.path.parent().unwrap_or(Path::new("")), &self.id())
-    }
-
     /// Opens the folder of a run. A link such as `latest` is followed.
     pub fn open(path: &Path) -> Result<RunFolder, StoreError> {
         let path = match fs::read_link(path) {
@@ -116,8 +123,9 @@ impl RunFolder {
         let mut runs = Vec::new();
         for entry in fs::read_dir(out).map_err(StoreError::io(out, "reading"))? {
             let path = entry.map_err(StoreError::io(out, "reading"))?.path();
-            // A copy of the folder may have a folder in place of the link.
-            if path.is_dir() && !path.is_symlink() && path.file_name().is_some_and(|name| name != LATEST) {
+            // A copy of the folder may have a folder in place of the link. The next run hides it.
+            let name = path.file_name().unwrap_or_default().to_string_lossy();
+            if path.is_dir() && !path.is_symlink() && name != LATEST && !name.starts_with('.') {
                 runs.extend(RunFolder::open(&path));
             }
         }
@@ -263,6 +271,20 @@ impl RunFolder {
         document::write(&self.verdict_file(), verdict)
     }
 
+    /// Records the error that has ended the run before its verdict.
+    pub fn write_error(&self, error: String) -> Result<(), StoreError> {
+        document::write(&self.path.join("error.json"), &ErrorFile { version: document::VERSION, error })
+    }
+
+    /// Why a run has no verdict.
+    pub fn why_no_verdict(&self) -> String {
+        match document::read::<ErrorFile>(&self.path.join("error.json"), "error") {
+            Ok(Some(file)) => file.error,
+            Ok(None) => "the run is in progress, or was killed".to_owned(),
+            Err(error) => error.to_string(),
+        }
+    }
+
     /// Writes the recorded views of the system's state.
     pub fn write_state(&self, views: Vec<RecordedView>) -> Result<(), StoreError> {
         document::write_compact(&self.state_file(), &StateFile::new(views))
@@ -320,15 +342,6 @@ impl RunFolder {
     }
 }
 
-/// Replaces the link atomically, so that it always points to a run.
-fn point_latest(out: &Path, id: &str) -> Result<(), StoreError> {
-    let link = out.join(LATEST);
-    let fresh = out.join(format!(".{LATEST}-{id}"));
-    std::os::unix::fs::symlink(id, &fresh)
-        .and_then(|()| fs::rename(&fresh, &link))
-        .map_err(StoreError::io(&link, "pointing it to the new run"))
-}
-
 pub(super) fn open(file: &Path) -> Result<Option<BufReader<File>>, StoreError> {
     match File::open(file) {
         Ok(source) => Ok(Some(BufReader::with_capacity(256 << 10, source))),
@@ -341,24 +354,7 @@ pub(super) fn open(file: &Path) -> Result<Option<BufReader<File>>, StoreError> {
 mod tests {
     use std::time::Duration;
 
-    use serde_json::json;
-
     use super::*;
-
-    #[test]
-    fn latest_points_to_the_last_run() {
-        let out = tempfile::tempdir().unwrap();
-        RunFolder::create(out.path(), "a").unwrap();
-        let second = RunFolder::create(out.path(), "b").unwrap();
-        second.write_plan(&json!({"version": 1})).unwrap();
-        let latest = RunFolder::open(&out.path().join("latest")).unwrap();
-        assert_eq!(latest, second);
-        assert_eq!(latest.id(), "b");
-        let mut names: Vec<_> =
-            fs::read_dir(out.path()).unwrap().map(|entry| entry.unwrap().file_name()).collect();
-        names.sort();
-        assert_eq!(names, ["a", "b", "latest"], "no half-made link is left");
-    }
 
     #[test]
     fn a_name_is_used_once_and_stays_inside() {

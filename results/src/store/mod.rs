@@ -10,6 +10,7 @@
 //! | `network.json` | counters of messages for each link |
 //! | `trace.jsonl` | messages, states of nodes, log lines and other events |
 //! | `verdict.json`, `junit.xml`, `report.html` | the verdict |
+//! | `error.json` | why the run has no verdict |
 //! | `state.json` | the state of the system over time, if it has state views |
 //! | `shrunk.json` | the schedule that is left after shrinking |
 //! | `original/` | the run that was shrunk, with all its files |
@@ -25,7 +26,9 @@ mod facts;
 mod folder;
 mod history;
 mod journal;
+mod latest;
 mod network;
+mod ownership;
 mod redaction;
 mod recovery;
 mod schedule;
@@ -33,6 +36,7 @@ mod shrunk;
 mod state;
 mod system;
 mod trace;
+mod whole;
 
 pub use crashes::Crash;
 pub(crate) use crashes::FileOperation;
@@ -40,11 +44,13 @@ pub use error::StoreError;
 pub use folder::RunFolder;
 pub use history::HistoryWriter;
 pub use network::{LinkReport, Network, NodeReport};
+pub use ownership::check_own;
 pub use recovery::{JudgedTimeline, RecoveryWriter};
-pub use redaction::{Redactor, append_text, redact, set_redactor, write_text};
+pub use redaction::{Redactor, redact, set_redactor};
 pub use schedule::{Schedule, ScheduleEntry, ScheduleEvent, ScheduleWriter};
 pub(crate) use shrunk::ShrunkFile;
 pub use shrunk::{Finding, Shrunk, Size};
 pub(crate) use state::StateFile;
 pub use system::SystemCopy;
 pub use trace::TraceWriter;
+pub use whole::WholeFile;

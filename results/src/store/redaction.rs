@@ -3,9 +3,7 @@
 //! This crate does not know which strings are secret, so the binary installs a function that replaces them.
 
 use std::borrow::Cow;
-use std::fs::{self, File};
 use std::io::{self, Write};
-use std::path::Path;
 use std::sync::OnceLock;
 
 /// Replaces the secrets in a text, and keeps the syntax of JSON, XML and HTML intact.
@@ -16,16 +14,6 @@ static REDACTOR: OnceLock<Redactor> = OnceLock::new();
 /// Installs the redactor of this process. Later calls have no effect.
 pub fn set_redactor(redactor: Redactor) {
     REDACTOR.get_or_init(|| redactor);
-}
-
-/// Writes a text file without its secrets.
-pub fn write_text(file: &Path, text: &str) -> io::Result<()> {
-    fs::write(file, redact(text).as_bytes())
-}
-
-/// Appends a text without its secrets to a file, which need not exist.
-pub fn append_text(file: &Path, text: &str) -> io::Result<()> {
-    File::options().create(true).append(true).open(file)?.write_all(redact(text).as_bytes())
 }
 
 /// Writes whole lines of UTF-8 without their secrets.

@@ -7,7 +7,7 @@ use std::path::{Component, Path, PathBuf};
 
 use serde::{Deserialize, Serialize};
 
-use super::{RunFolder, StoreError, document, write_text};
+use super::{RunFolder, StoreError, document};
 
 /// Describes the copy of a system file and of the files that it names.
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -62,9 +62,8 @@ impl RunFolder {
     ) -> Result<(), StoreError> {
         for name in copy.files.keys() {
             let path = copy.file(self).with_file_name(name);
-            fs::create_dir_all(path.with_file_name(""))
-                .and_then(|()| write_text(&path, text(name)))
-                .map_err(StoreError::io(&path, "writing"))?;
+            fs::create_dir_all(path.with_file_name("")).map_err(StoreError::io(&path, "writing"))?;
+            document::write_whole(&path, text(name).as_bytes())?;
         }
         copy.restore_permissions(self)?;
         document::write(&self.path().join("system.json"), copy)

@@ -52,29 +52,30 @@ impl Comparison {
 
     /// The same as Markdown, for `comparison.md` and the page of a CI job.
     pub fn markdown(&self) -> String {
-        let line =
-            |cells: &[String]| row("|", cells, |cell| format!(" {} |", cell.replace('|', "\\|"))).concat();
+        let line = |cells: &[String]| row("|", cells, |cell| format!(" {cell} |")).concat();
         let mut answer = vec![format!("## {}: compare {}", self.status().1, escaped(&self.title()))];
         answer.extend(self.answer().iter().map(|line| format!("**{}**", escaped(line))));
         let changes = self.changed_figures(|heading, rows| {
             let head = [CHANGE_COLUMNS, ["---"; 4]].map(|cells| cells.map(str::to_owned));
-            let lines: Vec<String> = head.iter().chain(&rows).map(|cells| line(cells)).collect();
+            let lines: Vec<String> =
+                head.into_iter().chain(rows).map(|cells| line(&cells.map(|cell| escaped(&cell)))).collect();
             format!("{}\n\n{}", escaped(heading), lines.join("\n"))
         });
         let cell = |Cell { median, interval, .. }: &Cell| {
-            if interval.is_empty() { median.clone() } else { format!("{median}<br><sub>{interval}</sub>") }
+            let (median, interval) = (escaped(median), escaped(interval));
+            if interval.is_empty() { median } else { format!("{median}<br><sub>{interval}</sub>") }
         };
         let text = self.text(answer.join("\n\n"), changes, escaped, |summary| {
             let mut lines = vec![
-                row(&summary.title, &summary.columns, |(name, _)| name.clone()),
+                row(&escaped(&summary.title), &summary.columns, |(name, _)| markdown::text(name)),
                 row("---", &summary.columns, |_| "---".to_owned()),
-                row("version", &summary.columns, |(_, runs)| runs[0].system_version.clone()),
-                row("runs", &summary.columns, |(_, runs)| verdict(runs).1),
+                row("version", &summary.columns, |(_, runs)| markdown::text(&runs[0].system_version)),
+                row("runs", &summary.columns, |(_, runs)| escaped(&verdict(runs).1)),
             ];
-            lines.extend(summary.nodes().map(|nodes| row("nodes", &nodes, String::clone)));
+            lines.extend(summary.nodes().map(|nodes| row("nodes", &nodes, |cell| escaped(cell))));
             for (name, rows) in &summary.sections {
-                lines.push(row(&format!("**{name}**"), &summary.columns, |_| String::new()));
-                lines.extend(rows.iter().map(|(name, cells)| row(name, cells, cell)));
+                lines.push(row(&format!("**{}**", escaped(name)), &summary.columns, |_| String::new()));
+                lines.extend(rows.iter().map(|(name, cells)| row(&escaped(name), cells, cell)));
             }
             lines.iter().map(|cells| line(cells)).collect::<Vec<_>>().join("\n")
         });
@@ -115,16 +116,15 @@ impl Comparison {
     pub(crate) fn csv(&self) -> String {
         let keys: Vec<String> = self.quantities().into_iter().map(|quantity| quantity.key).collect();
         let labels: BTreeSet<&String> = self.runs.iter().flat_map(|run| run.labels.keys()).collect();
-        let quoted = |text: &String| format!("\"{}\"", text.replace('"', "\"\""));
         let changes = self.changes();
         let line = |run: &MeasuredRun| {
             let MeasuredRun { condition, system_version, seed, valid, complete, starved, readings, .. } = run;
             let value = condition.value.clone().unwrap_or_default();
             let texts = [&condition.system, system_version, &condition.workload, &value, &condition.fault];
-            let mut cells = texts.map(quoted).to_vec();
+            let mut cells = texts.map(|text| csv_text(text)).to_vec();
             cells.push(format!("{},{seed},{valid},{complete},{starved}", condition.rate));
             let numbers = keys.iter().map(|key| readings.get(key).map(|reading| reading.value.to_string()));
-            let words = labels.iter().map(|name| run.labels.get(*name).map(quoted));
+            let words = labels.iter().map(|name| run.labels.get(*name).map(|text| csv_text(text)));
             cells.extend(numbers.chain(words).map(Option::unwrap_or_default));
             if self.baseline.is_some() {
                 let own = changes.iter().filter(|change| change.applies_to(condition));
@@ -143,6 +143,14 @@ impl Comparison {
         }
         once(head.join(",") + ",lower_bounds\n").chain(self.runs.iter().map(line)).collect()
     }
+}
+
+/// A text as a field of CSV. A spreadsheet runs a text that begins like a formula, even in quotes, unless an
+/// apostrophe comes first.
+fn csv_text(text: &str) -> String {
+    let text = describe::clean(text, usize::MAX);
+    let is_formula = text.trim_start().starts_with(['=', '+', '-', '@']) && text.parse::<f64>().is_err();
+    format!("\"{}{}\"", if is_formula { "'" } else { "" }, text.replace('"', "\"\""))
 }
 
 /// For each key, the median of the baseline and the change of the median. Then the keys of clear changes.

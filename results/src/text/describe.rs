@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 use std::fmt::Write as _;
 use std::time::Duration;
 
-use rashomon_core::{Anomaly, Counts, History, Kind, Op, Phase, Time, Verdict};
+use rashomon_core::{Anomaly, Counts, History, Kind, Op, Phase, Time, Verdict, is_control};
 use serde_json::Value;
 
 /// Maximum length of a formatted value, in characters.
@@ -33,15 +33,39 @@ pub fn clean(text: &str, longest: usize) -> String {
         }
         match c {
             '\n' | '\t' => out.push(' '),
-            // Bidirectional control characters could reorder the text of a verdict.
-            c if c.is_control()
-                || ('\u{202a}'..='\u{202e}').contains(&c)
-                || ('\u{2066}'..='\u{2069}').contains(&c) =>
-            {
+            c if is_control(c) => {
                 let _ = write!(out, "\\u{{{:x}}}", u32::from(c));
             }
             c => out.push(c),
         }
+    }
+    out
+}
+
+/// A command or a path on one line, which a shell reads as the same words.
+///
+/// A character that must not be printed leaves its quotes, and is written as in `$'\x0a'`.
+pub fn command(text: &str) -> String {
+    let mut out = String::new();
+    let mut quote = String::new();
+    let mut is_escaped = false;
+    for c in crate::store::redact(text).chars() {
+        // Commands for CI runners begin with `##`.
+        if is_control(c) || c == '#' && out.ends_with('#') {
+            let _ = write!(out, "{quote}$'");
+            for byte in c.to_string().bytes() {
+                let _ = write!(out, "\\x{byte:02x}");
+            }
+            let _ = write!(out, "'{quote}");
+        } else {
+            out.push(c);
+        }
+        if !is_escaped && quote.starts_with(c) {
+            quote.clear();
+        } else if !is_escaped && quote.is_empty() && matches!(c, '\'' | '"') {
+            quote.push(c);
+        }
+        is_escaped = c == '\\' && !is_escaped && quote != "'";
     }
     out
 }
@@ -345,6 +369,16 @@ mod tests {
     use serde_json::json;
 
     use super::*;
+
+    #[test]
+    fn a_shell_reads_the_same_words_from_a_command_on_one_line() {
+        let given = "printf '%s|' 'a\tb\n' \"it's\u{202e}\" 'x'\\''##[y]'";
+        let shown = command(given);
+        assert!(!shown.contains(is_control) && !shown.contains("##"), "{shown}");
+        let words = |line| std::process::Command::new("bash").args(["-c", line]).output().unwrap().stdout;
+        assert_eq!(words(&shown), "a\tb\n|it's\u{202e}|x'##[y]|".as_bytes());
+        assert_eq!(words(&shown), words(given));
+    }
 
     fn op(kind: Kind, f: &str, value: Value) -> Op {
         Op {

@@ -16,6 +16,7 @@ use crate::model::comparison::Comparison;
 use crate::model::trials::{TrialResult, TrialStatus};
 use crate::model::untested;
 use crate::store::{document, redact};
+use crate::text::describe;
 use crate::{Case, RunFinding, RunFolder, RunInfo, RunVerdict, Status, StoreError, Suite};
 
 impl RunFolder {
@@ -58,9 +59,8 @@ pub fn render(id: &str, verdict: &RunVerdict) -> String {
     cases.push(case("fault coverage", coverage(verdict)));
     cases.extend(untested_faults(&untested::listed(&verdict.untested_faults)));
     let notes = verdict.notes.iter().flat_map(|note| [&note.text].into_iter().chain(&note.excerpt)).cloned();
-    let lines: Vec<String> = notes
-        .chain(verdict.errors.iter().map(|error| crate::text::describe::error_cells(error).join("  ")))
-        .collect();
+    let lines: Vec<String> =
+        notes.chain(verdict.errors.iter().map(|error| describe::error_cells(error).join("  "))).collect();
     let mut run = case("run", problems(&verdict.shown_problems()));
     run.system_out = (!lines.is_empty()).then(|| xml(&lines.join("\n")));
     cases.push(run);
@@ -96,6 +96,11 @@ pub fn render_suite(suite: &Suite) -> String {
         cases.push(case("all cases ran", problems(&suite.problems)));
     }
     file(&suite.name, suite.info.seconds, all, cases)
+}
+
+/// Whether a file that begins with `head` is the XML of this module.
+pub fn is_junit(head: &str) -> bool {
+    head.contains("<testsuites name=\"rashomon\"")
 }
 
 /// The property `status`, if `[[known]]` entries have changed the result.
@@ -165,7 +170,7 @@ fn properties(info: &RunInfo) -> Properties {
 }
 
 fn of_suite(result: &Case) -> TestCase {
-    let command = result.info.again().map(|command| format!("repeat it with: {command}\n"));
+    let command = result.info.again().map(|command| repeat(command) + "\n");
     let text = format!("{}\n{}", result.summary, command.as_deref().unwrap_or_default());
     let outcome = match result.status {
         Status::Valid => Outcome::Success,
@@ -182,6 +187,10 @@ fn of_suite(result: &Case) -> TestCase {
     case.properties = xml_properties(properties(&result.info));
     case.system_out = command.as_deref().map(xml);
     case
+}
+
+fn repeat(command: &str) -> String {
+    format!("repeat it with: {}", describe::command(command))
 }
 
 fn class(info: &RunInfo) -> String {
@@ -203,7 +212,7 @@ fn trials(trials: &[TrialResult], class: &str) -> Vec<TestCase> {
             TrialStatus::NotRun => Outcome::Skipped(format!("not run ({summary})")),
             TrialStatus::Known => Outcome::Skipped(format!("known: {summary}")),
             TrialStatus::Failed => {
-                let again = command.as_ref().map(|command| format!("\nrepeat it with: {command}"));
+                let again = command.as_ref().map(|command| format!("\n{}", repeat(command)));
                 Outcome::Failure(problem("invalid", summary, &(summary.clone() + &again.unwrap_or_default())))
             }
         };
@@ -248,7 +257,7 @@ pub fn render_comparison(comparison: &Comparison, duration: Duration) -> String 
     figures.system_out = Some(xml(&answer));
     let mut cases = vec![figures];
     for run in &comparison.runs {
-        let again = format!("repeat it with: {}\n", run.command);
+        let again = repeat(&run.command) + "\n";
         let problem = |kind| problem(kind, &run.summary, &format!("{}\n{again}", run.summary));
         let outcome = match run.validity() {
             Validity::Valid => Outcome::Success,

@@ -13,6 +13,8 @@ use crate::{Baseline, Case, Status, Suite};
 
 /// Maximum number of cases listed: a job page has little room, and the worst come first.
 const CASES: usize = 100;
+/// Maximum size of a block of code in bytes. Trackers and job pages limit the size of a text.
+pub const MAX_BLOCK: usize = 20_000;
 
 /// The verdict, and a table of cases with the command that repeats each.
 pub fn render(suite: &Suite) -> String {
@@ -31,7 +33,11 @@ pub fn render(suite: &Suite) -> String {
     page.push_str(&text(&suite.summary));
     let _ = writeln!(page, ", in {}", describe::span(Duration::from_secs_f64(suite.info.seconds)));
     for problem in &suite.problems {
-        let _ = writeln!(page, "\n**{}**", text(problem));
+        let (first, rest) = problem.split_once('\n').unwrap_or((problem, ""));
+        let _ = writeln!(page, "\n**{}**", text(first));
+        if !rest.is_empty() {
+            let _ = writeln!(page, "\n{}", block("text", rest));
+        }
     }
     findings(suite, &mut page);
     if suite.has_several_systems() {
@@ -76,7 +82,7 @@ pub fn render(suite: &Suite) -> String {
                 text(&describe::shortened(&case.summary, 200))
             },
             describe::span(Duration::from_secs_f64(case.info.seconds)),
-            case.info.again().map(code).unwrap_or_default()
+            case.info.again().map(code).unwrap_or_default().replace('|', "\\|")
         );
     }
     if suite.cases.len() > CASES {
@@ -84,6 +90,12 @@ pub fn render(suite: &Suite) -> String {
     }
     page.push('\n');
     page
+}
+
+/// Whether a file that begins with `head` is a summary, of a suite or of a comparison.
+pub fn is_summary(head: &str) -> bool {
+    let heading = head.strip_prefix("## ").and_then(|heading| heading.split_once(": "));
+    heading.is_some_and(|(word, _)| ["VALID", "KNOWN", "DAMAGED", "UNKNOWN", "INVALID"].contains(&word))
 }
 
 /// Lists each finding with its reason, or with the entry that would accept it.
@@ -101,7 +113,8 @@ fn findings(suite: &Suite, page: &mut String) {
             let _ = writeln!(page, "\nReason: {}", text(&entry.reason_line()));
         }
         if let Some(entry) = &finding.entry {
-            let _ = writeln!(page, "\nTo accept it, add this to the system file:\n\n```toml\n{entry}```");
+            let _ =
+                writeln!(page, "\nTo accept it, add this to the system file:\n\n{}", block("toml", entry));
         }
     }
     for (label, line, command) in suite.baseline.iter().flat_map(Baseline::gone).take(CASES) {
@@ -149,28 +162,56 @@ fn result(case: &Case) -> String {
     }
 }
 
-/// Escapes text for a table cell.
+/// Escapes text, for a table cell or the start of a line too.
 pub fn text(text: &str) -> String {
     let mut out = String::new();
     for next in describe::clean(text, 1000).chars() {
         match next {
             '<' => out.push_str("&lt;"),
-            '|' | '*' | '_' | '`' | '[' | ']' | '\\' => out.extend(['\\', next]),
+            '&' => out.push_str("&amp;"),
+            '|' | '*' | '_' | '`' | '[' | ']' | '\\' | '~' | '$' => out.extend(['\\', next]),
+            '#' | '>' if out.trim_start().is_empty() => out.extend(['\\', next]),
             next => out.push(next),
         }
     }
     out
 }
 
-/// Formats a command for a table cell. An unescaped `|` would end the cell, even in code.
+/// Formats a command as code. In a table cell, each `|` must then be escaped.
 fn code(command: &str) -> String {
-    format!("`{}`", describe::clean(command, 1000).replace('`', "'").replace('|', "\\|"))
+    let command = describe::command(command);
+    let fence = fence(&command, 1);
+    let margin = if fence.len() > 1 { " " } else { "" };
+    format!("{fence}{margin}{command}{margin}{fence}")
+}
+
+/// A block of code. Empty if the content is.
+pub fn block(language: &str, content: &str) -> String {
+    if content.is_empty() {
+        return String::new();
+    }
+    let content = describe::lines(content, MAX_BLOCK);
+    let fence = fence(&content, 3);
+    format!("{fence}{language}\n{content}{fence}")
+}
+
+/// At least `shortest` backticks, and so many that the content cannot close them.
+fn fence(content: &str, shortest: usize) -> String {
+    let longest = content.split(|c| c != '`').map(str::len).max().unwrap_or(0);
+    "`".repeat(shortest.max(longest + 1))
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
     use crate::RunInfo;
+
+    #[test]
+    fn no_content_closes_its_code() {
+        assert_eq!(block("text", "````\n# \x1b"), "`````text\n````\n# \\u{1b}\n`````");
+        assert_eq!(code("echo '`a`'"), "`` echo '`a`' ``");
+        assert_eq!(text("# &lt; ~~$1$~~ #2"), "\\# &amp;lt; \\~\\~\\$1\\$\\~\\~ #2");
+    }
 
     #[test]
     fn the_worst_cases_come_first_and_nothing_breaks_the_table() {

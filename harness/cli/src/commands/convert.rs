@@ -6,8 +6,9 @@ use std::path::PathBuf;
 use clap::Args;
 use rashomon_checkers::formats::{Format, convert};
 
-use crate::exit::{Exit, fail};
+use crate::exit::{CommandError, Exit};
 use crate::input::history::{self, Content, InputFailure, Source};
+use crate::input::stores;
 use crate::output::file::OutputFile;
 use crate::output::progress;
 
@@ -44,39 +45,36 @@ fn written_format(name: &str) -> Result<Format, String> {
     })
 }
 
-pub(crate) fn run(arguments: &ConvertArguments) -> Exit {
+pub(crate) fn run(arguments: &ConvertArguments) -> Result<Exit, CommandError> {
     let path = Source::File(arguments.file.clone());
-    let source = match crate::input::stores::find(&arguments.file) {
-        Ok(sources) => match sources.as_slice() {
-            [source] => source.clone(),
-            _ => return fail(Exit::Usage, &format!("{path}: this folder contains several files; name one")),
-        },
-        Err(failure) => return fail(failure.exit, &failure.message(&path)),
+    let sources = stores::find(&arguments.file).map_err(|failure| failure.of(&path))?;
+    let [source] = sources.as_slice() else {
+        return Err(CommandError::usage(&format!("{path}: this folder contains several files; name one")));
     };
-    match converted(&source, arguments) {
-        Ok(notes) => {
-            for note in &notes {
-                errln!("note: {note}");
-            }
-            Exit::Valid
-        }
-        Err(failure) => fail(failure.exit, &failure.message(&source)),
-    }
-}
-
-/// Writes the history. Returns notes about the conversion.
-fn converted(source: &Source, arguments: &ConvertArguments) -> Result<Vec<String>, InputFailure> {
+    let input = match source {
+        Source::File(file) => Some(file.clone()),
+        Source::Run(run) => Some(run.join("history.jsonl")),
+        Source::StandardInput | Source::CobraLogs(_) => None,
+    };
+    let mut output = OutputFile::create(arguments.out.as_deref(), input.as_deref())?;
     let bar = progress::spinner("{spinner} {wide_msg} {bytes} {elapsed}");
-    bar.set_message(format!("{source}: reading"));
+    progress::describe(&bar, &format!("{source}: reading"));
     let recording =
         Content::open(source, &bar).and_then(|content| history::read(&content, arguments.format, &bar));
     bar.finish_and_clear();
-    let recording = recording?;
-    let mut output = OutputFile::create(arguments.out.as_deref())?;
+    let recording = recording.map_err(|failure| failure.of(source))?;
     match convert(&recording, arguments.to, &mut output) {
-        Ok((_, notes)) => Ok(recording.notes.into_iter().chain(notes).collect()),
+        Ok((_, notes)) => {
+            output.finish(Ok(()))?;
+            for note in recording.notes.iter().chain(&notes) {
+                errln!("note: {note}");
+            }
+        }
         // An op that the format cannot express.
-        Err(error) if error.kind() == io::ErrorKind::InvalidData => Err(InputFailure::input(error)),
-        Err(error) => output.failed(&error).map(|()| Vec::new()),
+        Err(error) if error.kind() == io::ErrorKind::InvalidData => {
+            return Err(InputFailure::input(error).of(source));
+        }
+        Err(error) => output.finish(Err(error))?,
     }
+    Ok(Exit::Valid)
 }

@@ -8,7 +8,7 @@ use rashomon_checkers::formats::{EventFormat, EventWriter};
 use rashomon_checkers::generate::{HistoryConfig, HistoryKind, Violation};
 use rashomon_core::Seed;
 
-use crate::exit::{Exit, fail};
+use crate::exit::{CommandError, Exit};
 use crate::output::file::OutputFile;
 use crate::output::progress;
 
@@ -71,26 +71,14 @@ fn per_mille(text: &str) -> Result<u64, String> {
 /// The number of events between two updates of the progress bar.
 const STRIDE: u64 = 1 << 16;
 
-pub(crate) fn run(arguments: &GenerateArguments) -> Exit {
-    if let Err(reason) = check(arguments) {
-        return fail(Exit::Usage, &reason);
-    }
-    let mut output = match OutputFile::create(arguments.out.as_deref()) {
-        Ok(output) => output,
-        Err(failure) => return fail(failure.exit, &failure.reason),
-    };
+pub(crate) fn run(arguments: &GenerateArguments) -> Result<Exit, CommandError> {
+    check(arguments).map_err(|reason| CommandError::usage(&reason))?;
+    let mut output = OutputFile::create(arguments.out.as_deref(), None)?;
     match (write(arguments, &mut output), arguments.violation) {
-        (Ok(false), Some(violation)) => {
-            let reason = format!(
-                "no operation of this history can show {violation}; try more --ops, or another --seed"
-            );
-            fail(Exit::Usage, &reason)
-        }
-        (Ok(_), _) => Exit::Valid,
-        (Err(error), _) => match output.failed(&error) {
-            Ok(()) => Exit::Valid,
-            Err(failure) => fail(failure.exit, &failure.reason),
-        },
+        (Ok(false), Some(violation)) => Err(CommandError::usage(&format!(
+            "no operation of this history can show {violation}; try more --ops, or another --seed"
+        ))),
+        (written, _) => output.finish(written.map(drop)).map(|()| Exit::Valid),
     }
 }
 

@@ -7,13 +7,20 @@ use std::path::{Path, PathBuf};
 
 use clap::Args;
 use rashomon_report::index;
+use rashomon_results::store::{check_own, document};
 use rashomon_results::{Case, RunFolder, RunInfo, StoreError, Suite, junit, markdown};
 use rashomon_verdict::Facts;
 use rashomon_verdict::stored::{Options, judge_folder, main_runs, other_clusters};
 
-use crate::exit::{Exit, fail};
+use crate::exit::{CommandError, Exit};
+use crate::output::destination::wrong_folder;
+use crate::output::ending;
 use crate::output::flags::FileArguments;
-use crate::output::results::{print_suite, write_files};
+use crate::output::results::print_suite;
+
+const SUITE: &str = "suite.json";
+const JUNIT: &str = "junit.xml";
+const SUMMARY: &str = "summary.md";
 
 /// Join the results of shards into one folder with one verdict.
 ///
@@ -39,57 +46,56 @@ pub(crate) struct MergeArguments {
     pub(crate) files: FileArguments,
 }
 
-pub(crate) fn run(arguments: &MergeArguments) -> Exit {
-    let suites: Result<Vec<Suite>, StoreError> = arguments
-        .runs
-        .iter()
-        .map(|path| suites_of(path))
-        .collect::<Result<Vec<_>, _>>()
-        .map(|all| all.concat());
-    let mut suites = match suites {
-        Ok(suites) => suites,
-        Err(error) => return fail(Exit::Usage, &error),
-    };
-    let file = arguments.out.join("suite.json");
-    if file.exists() {
-        return fail(
-            Exit::Usage,
-            &format!("{}: there are results already; choose another --out", file.display()),
-        );
-    }
+pub(crate) fn run(arguments: &MergeArguments) -> Result<Exit, CommandError> {
+    let out = &arguments.out;
+    let suites: Result<Vec<Vec<Suite>>, StoreError> =
+        arguments.runs.iter().map(|path| suites_of(path)).collect();
+    let mut suites = Suite::without_repeats(suites.map_err(|error| CommandError::usage(&error))?.concat());
+    check_folder(out)?;
     for case in suites.iter_mut().flat_map(|suite| &mut suite.cases) {
-        let copied = case.info.run.take().map(|run| copy_run(Path::new(&run), &arguments.out)).transpose();
-        case.info.run = match copied {
-            Ok(run) => run.map(|run| run.display().to_string()),
-            Err(error) => return fail(Exit::Harness, &error),
-        };
+        let copied = case.info.run.take().map(|run| copy_run(Path::new(&run), out)).transpose();
+        case.info.run =
+            copied.map_err(|error| CommandError::harness(&error))?.map(|run| run.display().to_string());
     }
     let merged = Suite::merge(suites);
-    let info = RunInfo { run: Some(arguments.out.display().to_string()), ..merged.info.clone() };
+    let info = RunInfo { run: Some(out.display().to_string()), ..merged.info.clone() };
     let merged = Suite { info, ..merged };
-    let written = fs::create_dir_all(&arguments.out)
-        .map_err(|error| format!("{}: {error}", arguments.out.display()))
-        .and_then(|()| merged.write(&file).map_err(|error| error.to_string()))
-        .and_then(|()| {
-            let write = |name: &str, text: String| {
-                let path = arguments.out.join(name);
-                rashomon_results::store::write_text(&path, &text)
-                    .map_err(|error| format!("{}: {error}", path.display()))
-            };
-            write("junit.xml", junit::render_suite(&merged))?;
-            write("summary.md", markdown::render(&merged))
-        })
-        .and_then(|()| index::write(&arguments.out).map_err(|error| error.to_string()));
-    if let Err(error) = written {
-        return fail(Exit::Harness, &error);
-    }
+    let index = write(&merged, out).map_err(|error| CommandError::harness(&error))?;
     if arguments.json {
         outln!("{}", serde_json::to_string_pretty(&merged).expect("a suite is plain data"));
     } else {
         print_suite(&merged, None);
-        outln!("\n  index   {}", arguments.out.join("index.html").display());
+        outln!("\n  index   {}", index.display());
     }
-    Exit::from(merged.status).max(write_files(&merged, &arguments.files))
+    let exit = merged.status.into();
+    ending::report_suite(merged);
+    Ok(exit)
+}
+
+/// Checks that the results replace nothing in `out` but files that Rashomon can write again.
+fn check_folder(out: &Path) -> Result<(), CommandError> {
+    if out.join(SUITE).exists() {
+        let reason =
+            format!("{}: there are results already; choose another --out", out.join(SUITE).display());
+        return Err(CommandError::usage(&reason));
+    }
+    if let Some(run) = out.ancestors().find(|folder| RunFolder::is_run(folder)) {
+        let reason = format!("{}: this is the folder of one run; choose another --out", run.display());
+        return Err(CommandError::usage(&reason));
+    }
+    check_own(&out.join(JUNIT), junit::is_junit)
+        .and_then(|()| check_own(&out.join(SUMMARY), markdown::is_summary))
+        .and_then(|()| index::check(out))
+        .map_err(|error| wrong_folder(&error))
+}
+
+/// Writes the merged results beside their runs, and returns the path of the index.
+fn write(merged: &Suite, out: &Path) -> Result<PathBuf, StoreError> {
+    fs::create_dir_all(out).map_err(StoreError::io(out, "making the folder of runs"))?;
+    merged.write(&out.join(SUITE))?;
+    document::write_whole(&out.join(JUNIT), junit::render_suite(merged).as_bytes())?;
+    document::write_whole(&out.join(SUMMARY), markdown::render(merged).as_bytes())?;
+    index::write(out)
 }
 
 /// Reads the results of a folder of runs, or of a single run. Run paths are updated to their current
@@ -137,10 +143,10 @@ fn damage(run: &Path) -> Option<String> {
     }
 }
 
-/// The suite of a single run. A run that was killed before its verdict counts as not run.
+/// The suite of a single run. A run without a verdict counts as not run.
 pub(crate) fn suite_of(run: &RunFolder) -> Result<Suite, StoreError> {
     if !run.facts_file().exists() {
-        let problem = format!("{}: no verdict, since the run was killed", run.path().display());
+        let problem = format!("{}: no verdict: {}", run.id(), run.why_no_verdict());
         return Ok(Suite::new("several commands", RunInfo::default(), 0, Vec::new(), vec![problem]));
     }
     let verdict = judge_folder(run, Options::default())?.verdict;
@@ -150,12 +156,15 @@ pub(crate) fn suite_of(run: &RunFolder) -> Result<Suite, StoreError> {
     Ok(Suite::new(format!("run {system}"), verdict.info, 1, vec![case], Vec::new()))
 }
 
-/// Copies the folder of a run into `out`. Runs of two machines may have the same name.
+/// Copies the folder of a run into `out`, unless it is there. Runs of two machines may have the same name.
 pub(crate) fn copy_run(run: &Path, out: &Path) -> Result<PathBuf, String> {
     let name = run.file_name().unwrap_or_default().to_string_lossy().into_owned();
     let failed = |path: &Path, error: std::io::Error| format!("{}: {error}", path.display());
     fs::create_dir_all(out).map_err(|error| failed(out, error))?;
     let mut target = out.join(&name);
+    if fs::canonicalize(&target).is_ok_and(|target| fs::canonicalize(run).is_ok_and(|run| run == target)) {
+        return Ok(target);
+    }
     for number in 2.. {
         match fs::create_dir(&target) {
             Ok(()) => break,

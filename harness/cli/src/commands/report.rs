@@ -4,6 +4,7 @@ use std::path::PathBuf;
 
 use clap::Args;
 use rashomon_results::RunFolder;
+use rashomon_results::store::check_own;
 use rashomon_verdict::stored::{JudgedRun, Options, judge_folder};
 
 use crate::exit::{Exit, fail};
@@ -20,6 +21,7 @@ pub(crate) struct ReportArguments {
 
 pub(crate) fn run(arguments: &ReportArguments) -> Exit {
     let written = RunFolder::open(&arguments.run).and_then(|folder| {
+        check_own(&folder.report_file(), rashomon_report::is_report)?;
         let run = judge_folder(&folder, Options::default()).unwrap_or_else(|error| {
             errln!("warning: {error}");
             JudgedRun::unknown(&folder, &error)

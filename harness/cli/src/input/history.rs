@@ -18,7 +18,7 @@ use serde_json::{Value, json};
 
 use super::compressed::{decompressed, is_compressed};
 use super::stores::has_extension;
-use crate::exit::Exit;
+use crate::exit::{CommandError, Exit};
 
 /// Where a history comes from.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -69,6 +69,11 @@ impl InputFailure {
             Some(line) => format!("{source}:{line}: {}", self.reason),
             None => format!("{source}: {}", self.reason),
         }
+    }
+
+    /// The error that ends a command with this one source.
+    pub(crate) fn of(&self, source: &Source) -> CommandError {
+        CommandError { exit: self.exit, message: self.message(source) }
     }
 
     pub(crate) fn to_json(&self) -> Value {
@@ -252,7 +257,7 @@ impl HistorySource for FileSource<'_> {
 
     fn finished_reading(&self) {
         self.reading.set(self.started.elapsed());
-        self.bar.set_message(format!("{}: checking", self.name));
+        crate::output::progress::describe(self.bar, &format!("{}: checking", self.name));
     }
 }
 

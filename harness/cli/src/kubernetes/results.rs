@@ -13,7 +13,7 @@ use super::protocol::End;
 use super::watch::Shard;
 use crate::commands::merge::{copy_run, stored_suites, suite_of};
 use crate::exit::Exit;
-use crate::output::results::write_files;
+use crate::output::ending;
 use crate::output::terminal::style;
 
 #[derive(Default)]
@@ -37,6 +37,7 @@ pub(super) fn conclude(task: &Task<'_>, shards: &[Shard]) -> Result<Exit> {
         if least != Exit::Usage && shards.iter().any(|shard| !shard.attempts.is_empty()) {
             errln!("no run has finished\n{}", results.errors.join("\n"));
         }
+        results.errors.into_iter().for_each(ending::report_error);
         return Ok(least.max(Exit::Unknown));
     }
     let is_single = results.suites.is_empty()
@@ -63,7 +64,8 @@ pub(super) fn conclude(task: &Task<'_>, shards: &[Shard]) -> Result<Exit> {
     index::write(out)?;
     print(task, &suite, is_single)?;
     let exit = if suite.status == Status::Invalid { Exit::Invalid } else { least.max(suite.status.into()) };
-    Ok(exit.max(write_files(&suite, &task.output.files)))
+    ending::report_suite(suite);
+    Ok(exit)
 }
 
 /// The best exit code that the Job can have with this shard. Whether too many cases prove nothing is decided

@@ -52,7 +52,7 @@ pub(crate) struct KubernetesArguments {
     pub(super) pending_timeout: Duration,
     /// Print the objects of the Job, without its Secret, and create nothing.
     #[arg(long, requires = "kubernetes", help_heading = HEADING)]
-    pub(super) print_manifests: bool,
+    pub(crate) print_manifests: bool,
 }
 
 fn parse_requests(list: &str) -> Result<BTreeMap<String, String>, &'static str> {

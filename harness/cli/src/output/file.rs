@@ -1,35 +1,37 @@
-//! The file that a command writes, or standard output.
+//! The history that a command writes, to a file or to standard output.
 
-use std::fs::File;
-use std::io::{self, BufWriter, Write};
+use std::io::{self, BufWriter, IntoInnerError, Write};
 use std::path::Path;
 
-use crate::input::history::InputFailure;
+use super::destination::{Destination, Output, Writer};
+use crate::exit::CommandError;
 
-/// A file named by `--out`, or standard output without it.
+/// A file named by `--out`, or standard output without it. The file keeps its old content until
+/// [`OutputFile::finish`] succeeds.
 pub(crate) struct OutputFile {
     name: String,
-    sink: BufWriter<Box<dyn Write>>,
+    sink: BufWriter<Writer>,
 }
 
 impl OutputFile {
-    pub(crate) fn create(path: Option<&Path>) -> Result<OutputFile, InputFailure> {
+    /// Checks and opens the file. `input` is the file that the command reads.
+    pub(crate) fn create(path: Option<&Path>, input: Option<&Path>) -> Result<OutputFile, CommandError> {
         let name = path.map_or_else(|| "standard output".to_owned(), |path| path.display().to_string());
-        let sink: Box<dyn Write> = match path {
-            Some(path) => Box::new(File::create(path).map_err(|error| InputFailure::output(&name, &error))?),
-            None => Box::new(io::stdout().lock()),
+        let writer = match path {
+            Some(path) => Destination::claim(path, Output::History, input)?
+                .open()
+                .map_err(|error| failure(&name, &error))?,
+            None => Writer::Direct(Box::new(io::stdout().lock())),
         };
-        Ok(OutputFile { name, sink: BufWriter::with_capacity(1 << 18, sink) })
+        Ok(OutputFile { name, sink: BufWriter::with_capacity(1 << 18, writer) })
     }
 
-    /// Handles a failed write. A pipe closed by its reader is not an error.
-    pub(crate) fn failed(self, error: &io::Error) -> Result<(), InputFailure> {
-        // The rest of the buffer cannot be written either.
-        let _ = self.sink.into_parts();
-        if error.kind() == io::ErrorKind::BrokenPipe {
-            Ok(())
-        } else {
-            Err(InputFailure::output(self.name, error))
+    /// Completes the file, unless writing has failed. A pipe closed by its reader is not an error.
+    pub(crate) fn finish(self, written: io::Result<()>) -> Result<(), CommandError> {
+        let OutputFile { name, sink } = self;
+        match written.and_then(|()| sink.into_inner().map_err(IntoInnerError::into_error)?.finish()) {
+            Err(error) if error.kind() != io::ErrorKind::BrokenPipe => Err(failure(&name, &error)),
+            Ok(()) | Err(_) => Ok(()),
         }
     }
 }
@@ -42,4 +44,8 @@ impl Write for OutputFile {
     fn flush(&mut self) -> io::Result<()> {
         self.sink.flush()
     }
+}
+
+fn failure(name: &str, error: &io::Error) -> CommandError {
+    CommandError::harness(&format!("cannot write {name}: {error}"))
 }

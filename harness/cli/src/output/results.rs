@@ -1,17 +1,15 @@
 //! How results are printed and written, for one run and for several.
 
-use std::fs;
 use std::path::PathBuf;
 
 use rashomon_report::index;
-use rashomon_results::store::{append_text, write_text};
 use rashomon_results::terminal::{render, render_suite, wrap};
-use rashomon_results::{Baseline, Case, Note, NoteKind, Status, StoreError, Suite, junit, markdown};
+use rashomon_results::{Baseline, Case, Note, NoteKind, Status, StoreError, Suite};
 use rashomon_run::{FinishedRun, RunError};
 use rashomon_search::sweep::seed_name;
 
-use super::flags::{FileArguments, OutputArguments};
-use super::terminal;
+use super::flags::OutputArguments;
+use super::{ending, terminal};
 use crate::exit::{CommandError, Exit, fail};
 
 /// The details of several live runs that their summary shows besides each verdict.
@@ -56,17 +54,10 @@ pub(crate) struct Unfinished {
 }
 
 impl Unfinished {
-    /// Stores a record from [`Suite::begun`]. It also replaces the index and the JUnit file, which may be
-    /// those of an earlier command.
+    /// Stores a record from [`Suite::begun`], and shows it in the index.
     pub(crate) fn store(suite: &Suite, output: &OutputArguments) -> Result<Unfinished, CommandError> {
         let file = suite.write_beside_runs(&output.out).map_err(|error| CommandError::harness(&error))?;
         index::write(&output.out).map_err(|error| CommandError::harness(&error))?;
-        // A pipe or a device must get only one document.
-        let is_plain = |path: &&PathBuf| fs::symlink_metadata(path).ok().is_none_or(|file| file.is_file());
-        if let Some(path) = output.files.junit.as_ref().filter(is_plain) {
-            // An error is reported when the results are written.
-            let _ = write_text(path, &junit::render_suite(suite));
-        }
         Ok(Unfinished { file })
     }
 
@@ -87,7 +78,7 @@ pub(crate) fn print(outcome: &FinishedRun) {
     out!("{}", outcome.render(|shown| render(shown, terminal::style())));
 }
 
-/// Prints the result of a command with one run, and writes the files that were asked for.
+/// Prints the result of a command with one run, and reports it for a CI system.
 pub(crate) fn conclude(outcome: Result<FinishedRun, RunError>, name: &str, output: &OutputArguments) -> Exit {
     let outcome = match outcome {
         Ok(outcome) => outcome,
@@ -98,13 +89,11 @@ pub(crate) fn conclude(outcome: Result<FinishedRun, RunError>, name: &str, outpu
     } else {
         print(&outcome);
     }
-    let suite = Suite { notes: outcome.verdict.notes.clone(), ..suite_of(name, &outcome) };
-    let written = write_files(&suite, &output.files);
-    let exit = match outcome.failure {
+    ending::report_suite(Suite { notes: outcome.verdict.notes.clone(), ..suite_of(name, &outcome) });
+    match outcome.failure {
         Some(error) => fail(Exit::Harness, &error),
         None => outcome.verdict.status.into(),
-    };
-    exit.max(written)
+    }
 }
 
 /// Like [`conclude`]. With a baseline, the result is a suite of one case, since only a suite has changes.
@@ -153,21 +142,22 @@ pub(crate) fn conclude_suite(
 ) -> Exit {
     let mut suite = suite.clone();
     suite.notes.splice(..0, suite.info.expectation(suite.status));
-    let suite = &suite;
     let kept = suite
         .write_beside_runs(&output.out)
         .and_then(|_| unfinished.map_or(Ok(()), Unfinished::remove))
         .and_then(|()| index::write(&output.out));
     let kept = kept.map_or_else(|error| fail(Exit::Harness, &error), |_| Exit::Valid);
     if output.json {
-        outln!("{}", serde_json::to_string_pretty(suite).expect("a suite is plain data"));
+        outln!("{}", serde_json::to_string_pretty(&suite).expect("a suite is plain data"));
     } else {
-        print_suite(suite, example);
+        print_suite(&suite, example);
         if suite.has_several_systems() {
             outln!("\n  index   {}", output.out.join("index.html").display());
         }
     }
-    Exit::from(suite.status).max(kept).max(write_files(suite, &output.files))
+    let exit = Exit::from(suite.status).max(kept);
+    ending::report_suite(suite);
+    exit
 }
 
 /// Prints `text` wrapped to the terminal width, with `mark` before the first line.
@@ -190,27 +180,4 @@ pub(crate) fn print_suite(suite: &Suite, example: Option<&FinishedRun>) {
         }
         _ => out!("{}", render_suite(suite, None, style)),
     }
-}
-
-/// Writes the files for a CI system.
-pub(crate) fn write_files(suite: &Suite, files: &FileArguments) -> Exit {
-    write_texts(files, || junit::render_suite(suite), || markdown::render(suite))
-}
-
-/// Writes the XML and the Markdown for a CI system, each only if its file was asked for.
-pub(crate) fn write_texts(
-    files: &FileArguments,
-    xml: impl Fn() -> String,
-    page: impl Fn() -> String,
-) -> Exit {
-    let junit = files.junit.as_deref().map(|path| (path, write_text(path, &xml())));
-    // Several commands of one CI job share the file of its summary.
-    let summary = files.summary.as_deref().map(|path| (path, append_text(path, &page())));
-    let mut exit = Exit::Valid;
-    for (path, written) in junit.into_iter().chain(summary) {
-        if let Err(error) = written {
-            exit = fail(Exit::Harness, &format!("{}: {error}", path.display()));
-        }
-    }
-    exit
 }

@@ -1,9 +1,12 @@
 //! Terminal width and colours, and output that tolerates closed pipes.
+//!
+//! All output is made [`inert`] here, since any message may quote a program or a file.
 
 use std::fmt::Arguments;
 use std::io::{self, ErrorKind, IsTerminal, Write};
 use std::sync::atomic::{AtomicBool, Ordering};
 
+use rashomon_core::inert;
 use rashomon_results::terminal::Style;
 
 /// [`print!`] that never panics.
@@ -58,7 +61,8 @@ static HAS_FAILED: AtomicBool = AtomicBool::new(false);
 
 /// Writes to standard output. Output to a closed pipe is dropped, as `rashomon check ... | head` expects.
 pub(crate) fn write(text: Arguments<'_>) {
-    note(io::stdout().lock().write_fmt(text));
+    let text = inert(&text.to_string(), has_colour(&io::stdout()));
+    note(io::stdout().write_all(text.as_bytes()));
 }
 
 /// Whether all writes to standard output succeeded, ignoring a closed pipe.
@@ -80,5 +84,10 @@ fn note(written: io::Result<()>) {
 
 /// Writes to standard error, where a failure cannot be reported anywhere.
 pub(crate) fn write_error(text: Arguments<'_>) {
-    let _ = io::stderr().lock().write_fmt(text);
+    draw(&inert(&text.to_string(), false));
+}
+
+/// Writes a part of the live view to standard error, with its colours and moves of the cursor.
+pub(crate) fn draw(text: &str) {
+    let _ = io::stderr().write_all(text.as_bytes());
 }

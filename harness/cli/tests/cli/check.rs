@@ -308,7 +308,6 @@ fn output_that_cannot_be_written_fails_without_a_panic() {
         "check b-invalid.edn --dot /dev/full",
         "convert a-valid.edn --to jsonl --out /dev/full",
         "generate register --out /dev/full",
-        "generate register --out missing/history.jsonl",
     ] {
         let errors = run(&folder, arguments).exits(255).stderr;
         assert!(errors.contains("cannot write ") && !errors.contains("panicked"), "{errors}");

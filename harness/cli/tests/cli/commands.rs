@@ -174,7 +174,7 @@ fn bad_input_exits_254_and_names_file_line_and_reason() {
 fn a_harness_that_cannot_work_exits_255_and_says_why() {
     let folder = folder();
     written(&folder, "file", "");
-    run(&folder, "test raft --out file/below").exits(255).logs("file/below");
+    run(&folder, "test raft --out file/below").exits(254).logs("file/below");
 }
 
 #[test]

@@ -27,6 +27,7 @@ mod kubernetes;
 mod machines;
 mod maelstrom;
 mod operations;
+mod outputs;
 mod parsers;
 mod portable;
 mod records;

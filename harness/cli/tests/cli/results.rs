@@ -67,9 +67,7 @@ fn each_command_writes_junit_and_summary_also_when_all_is_valid() {
     }
     // The page of a CI job has the results of all its commands.
     assert_eq!(read(folder, "summary.md").matches("## VALID").count(), 4);
-    run(folder, "check history.edn --junit nowhere/junit.xml")
-        .exits(255)
-        .logs("nowhere/junit.xml: No such file");
+    run(folder, "check history.edn --junit history.edn/junit.xml").exits(254).logs("history.edn/junit.xml: ");
 }
 
 #[test]

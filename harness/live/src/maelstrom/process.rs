@@ -86,7 +86,7 @@ impl Process {
             tracer.log(clock.now(), node, line);
             watch.observe(clock.now(), line);
             if is_shown {
-                eprintln!("{node}: {line}");
+                eprintln!("{node}: {}", rashomon_core::inert(line, false));
             }
         };
         Ok(Process {

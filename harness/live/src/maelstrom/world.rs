@@ -279,7 +279,7 @@ impl MaelstromWorld {
         let member = self.member(node);
         let Some(process) = member.process() else { return };
         if shows {
-            eprint!("{node} received {}", String::from_utf8_lossy(line));
+            eprint!("{node} received {}", rashomon_core::inert(&String::from_utf8_lossy(line), false));
         }
         let fits = if later { process.hold(line) } else { process.send(line) };
         if !fits && !member.overflowed {
@@ -329,7 +329,7 @@ impl MaelstromWorld {
     /// receiver.
     fn receive(&mut self, node: NodeId, mut text: Vec<u8>) -> Result<(), (String, Vec<u8>)> {
         if self.config.shows.sent {
-            eprintln!("{node} sent {}", String::from_utf8_lossy(&text));
+            eprintln!("{node} sent {}", rashomon_core::inert(&String::from_utf8_lossy(&text), false));
         }
         let message = match Message::parse(&text) {
             Ok(message) => message,

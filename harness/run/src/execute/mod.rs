@@ -43,6 +43,7 @@ pub use simulated::{
     SimulatedRun, in_memory, in_wrapped_simulation, scheduled, scheduled_in, seeded, simulate, simulated,
     start_simulation,
 };
+pub use watchdog::before_stuck_exit;
 pub use world::{Finished, RunWorld};
 
 /// The result of a run.
@@ -428,7 +429,10 @@ fn execute(
     #[cfg(feature = "live")]
     let repeats = subject.repeats;
     let Performed { plan, stored_plan, facts, failure, trace } =
-        perform(source, subject, &folder, settings, observer, interrupted, start)?;
+        perform(source, subject, &folder, settings, observer, interrupted, start).inspect_err(|error| {
+            // The caller reports the error, also if the disk is full.
+            let _ = folder.write_error(error.to_string());
+        })?;
 
     observer.event(&Event::Phase(Phase::Checking));
     let run = CheckedRun::in_folder(&folder, facts, &plan.system.own_checkers, commands, settings.limits)?;

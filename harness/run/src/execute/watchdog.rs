@@ -4,6 +4,7 @@
 //! from outside, so the process ends. Otherwise a sweep would hang, and not even name the seed.
 
 use std::io::Write;
+use std::sync::OnceLock;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::mpsc::{self, RecvTimeoutError};
 use std::time::Duration;
@@ -18,6 +19,13 @@ const TIMEOUT: Duration = Duration::from_mins(1);
 /// The timeout is counted in this many separate waits. If the process is suspended for a long time, only one
 /// wait expires, so the simulation is not mistaken for stuck.
 const PARTS: u32 = 20;
+
+static BEFORE_EXIT: OnceLock<fn(&str)> = OnceLock::new();
+
+/// Installs a function that gets the violation before a stuck simulation ends the process.
+pub fn before_stuck_exit(report: fn(&str)) {
+    BEFORE_EXIT.get_or_init(|| report);
+}
 
 /// Passes events on, and notes the time of the simulation.
 struct Watched<'a> {
@@ -48,12 +56,15 @@ pub(super) fn watch<T>(
         let system = &plan.system.name;
         let seed = plan.seed.0;
         let seconds = TIMEOUT.as_secs();
-        // A test runner captures `eprintln!`, and would lose the text when the process ends.
-        let _ = writeln!(
-            std::io::stderr(),
-            "INVALID  liveness: the simulation of {system} with seed {seed} has been stuck at {at} for {seconds} s; a node is probably in an \
+        let violation = format!(
+            "liveness: the simulation of {system} with seed {seed} has been stuck at {at} for {seconds} s; a node is probably in an \
              endless loop"
         );
+        // A test runner captures `eprintln!`, and would lose the text when the process ends.
+        let _ = writeln!(std::io::stderr(), "INVALID  {violation}");
+        if let Some(report) = BEFORE_EXIT.get() {
+            report(&violation);
+        }
         std::process::exit(1)
     };
     watch_with(TIMEOUT, stuck, observer, run)

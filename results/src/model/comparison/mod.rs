@@ -221,6 +221,11 @@ impl Comparison {
         Ok(folder)
     }
 
+    /// Whether a folder has a finished comparison.
+    pub(crate) fn is_in(folder: &Path) -> bool {
+        folder.join(DOCUMENT).is_file()
+    }
+
     /// The worst verdict; unknown at best if runs are missing.
     pub fn valid(&self) -> Validity {
         let missing = (self.planned > self.runs.len() as u64).then_some(Validity::Unknown);

@@ -62,6 +62,21 @@ const SYSTEMS: [(&str, &str, f64); 6] = [
 ];
 
 #[test]
+fn text_from_a_program_is_no_markup_and_no_formula() {
+    let mut comparison = comparison(&[("=a<b", "set", 1.0)]);
+    for run in &mut comparison.runs {
+        run.system_version = "@1 <img src=x> [link](page)\x1b".to_owned();
+        run.labels.insert("level".into(), "<i>|".into());
+        run.condition.value = Some("-1".to_owned());
+    }
+    let (markdown, csv) = (comparison.markdown(), comparison.csv());
+    for markup in ["<b", "<img", "<i>", " [link]", "\x1b"] {
+        assert!(!markdown.replace("<br>", "").contains(markup), "{markup}: {markdown}");
+    }
+    assert!(csv.contains(r#""'=a<b","'@1 <img src=x> [link](page)\u{1b}","set","-1","#), "{csv}");
+}
+
+#[test]
 fn only_comparable_cells_mark_a_difference() {
     let text = comparison(&SYSTEMS).markdown();
     for part in [

@@ -1,6 +1,6 @@
 //! Builds terminal output line by line. The verdicts of single runs and of several runs both use these parts.
 
-use rashomon_core::Validity;
+use rashomon_core::{Validity, inert};
 
 use super::paint::Paint;
 use super::table::{Align, Table, wrap};
@@ -50,7 +50,7 @@ impl Page {
     /// The text, with a final newline.
     pub(super) fn finish(mut self) -> String {
         self.blank();
-        self.lines.join("\n")
+        inert(&self.lines.join("\n"), self.paint.on)
     }
 
     pub(super) fn line(&mut self, line: String) {
@@ -94,7 +94,7 @@ impl Page {
     pub(super) fn place(&mut self, name: &str, place: Option<impl ToString>) {
         if let Some(place) = place {
             let name = self.paint.faint(&format!("{name:<6}"));
-            self.line(format!("  {name}  {}", describe::clean(&place.to_string(), 4096)));
+            self.line(format!("  {name}  {}", describe::command(&place.to_string())));
         }
     }
 

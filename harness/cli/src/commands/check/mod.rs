@@ -1,11 +1,12 @@
 //! `rashomon check`: checks runs and recorded histories.
 
 pub(crate) mod flags;
+mod files;
 mod origin;
 mod output;
 mod stored;
 
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
@@ -16,18 +17,16 @@ use rashomon_checkers::{
 };
 use rashomon_core::{Cause, History, Validity, Verdict};
 use rashomon_live::command::Task;
-use rashomon_report::{Parts, render_parts, render_with};
 use rashomon_results::{RunFolder, RunInfo, RunVerdict, Totals};
 use rashomon_run::custom;
 use rashomon_verdict::{Threads, judge_history};
 
 use self::flags::{CheckArguments, EventOrder, Nil};
-use crate::exit::{Exit, fail};
+use crate::exit::{CommandError, Exit, fail};
 use crate::input::history::{self, Content, InputFailure, Source};
 use crate::input::plan::{program, quoted};
 use crate::input::stores;
-use crate::output::progress;
-use crate::output::results::write_files;
+use crate::output::{destination, ending, progress};
 use output::Output;
 
 /// A history with its verdict.
@@ -67,11 +66,8 @@ pub(crate) fn input_bytes(arguments: &CheckArguments) -> u64 {
     sources.map(size).sum()
 }
 
-pub(crate) fn run(arguments: &CheckArguments) -> Exit {
-    let question = match question(arguments) {
-        Ok(question) => question,
-        Err(reason) => return fail(Exit::Usage, &reason),
-    };
+pub(crate) fn run(arguments: &CheckArguments) -> Result<Exit, CommandError> {
+    let question = question(arguments).map_err(|reason| CommandError::usage(&reason))?;
     let mut exit = Exit::Valid;
     let mut sources = Vec::new();
     for path in &arguments.files {
@@ -86,38 +82,38 @@ pub(crate) fn run(arguments: &CheckArguments) -> Exit {
     for (flag, path) in [("--report", &arguments.report), ("--dot", &arguments.dot)] {
         if many && path.as_ref().is_some_and(|path| !path.is_dir()) {
             let reason = format!("{flag}: several histories need an existing folder for their files");
-            return fail(Exit::Usage, &reason);
+            return Err(CommandError::usage(&reason));
         }
     }
+    let reports = files::destinations(arguments.report.as_deref(), destination::Output::Report, &sources)?;
+    let graphs = files::destinations(arguments.dot.as_deref(), destination::Output::Graphs, &sources)?;
     let started = Instant::now();
     let mut output = Output::new(&sources, many, arguments);
-    for (source, number) in sources.iter().zip(1..) {
-        let place = if many { format!("{number}/{} ", sources.len()) } else { String::new() };
+    for (position, source) in sources.iter().enumerate() {
+        let place = if many { format!("{}/{} ", position + 1, sources.len()) } else { String::new() };
         let result = check(source, &question, arguments, &place);
         let mut report = None;
         match &result {
             Ok(checked) => {
                 exit = exit.max(checked.verdict.status.into());
-                let mut written = |file: Result<PathBuf, InputFailure>| match file {
-                    Ok(path) => Some(path),
-                    Err(failure) => {
-                        exit = exit.max(fail(failure.exit, &failure.reason));
-                        None
-                    }
-                };
-                if let Some(path) = &arguments.dot {
-                    written(write_graphs(path, source, &checked.verdict));
+                if let Some(file) = graphs.get(position)
+                    && let Err(error) = file.write(&files::graphs(&checked.verdict))
+                {
+                    exit = exit.max(error.report());
                 }
-                if let Some(path) = &arguments.report {
-                    report = written(write_report(path, source, checked));
+                if let Some(file) = reports.get(position) {
+                    match file.write(&files::report(source, checked)) {
+                        Ok(()) => report = Some(file.name()),
+                        Err(error) => exit = exit.max(error.report()),
+                    }
                 }
             }
             Err(failure) => exit = exit.max(failure.exit),
         }
-        output.add(source, &result, report.as_deref());
+        output.add(source, &result, report);
     }
-    let suite = output.conclude(exit, started.elapsed());
-    exit.max(write_files(&suite, &arguments.results))
+    ending::report_suite(output.conclude(exit, started.elapsed()));
+    Ok(exit)
 }
 
 /// The metadata of a history. For a run folder, it includes the run's system, workload and seed.
@@ -216,7 +212,7 @@ fn check_history(
 ) -> Result<Checked, InputFailure> {
     let (question, note) = &with_test_options(question.clone(), source);
     let bar = progress::spinner("{spinner} {wide_msg} {bytes} {elapsed}");
-    bar.set_message(format!("{place}{source}: reading"));
+    progress::describe(&bar, &format!("{place}{source}: reading"));
     let started = Instant::now();
     let mut checked = Content::open(source, &bar).and_then(|content| {
         let opening = started.elapsed();
@@ -240,7 +236,7 @@ fn check_history(
         let recording = history::read(&content, arguments.format, &bar)?;
         let reading = started.elapsed();
         drop(content);
-        bar.set_message(format!("{place}{source}: checking"));
+        progress::describe(&bar, &format!("{place}{source}: checking"));
         checked_recording(arguments, question, recording, reading)
     });
     bar.finish_and_clear();
@@ -418,51 +414,4 @@ impl Timer {
             Validity::Valid | Validity::Unknown | Validity::Invalid => None,
         }
     }
-}
-
-fn write_report(path: &Path, source: &Source, checked: &Checked) -> Result<PathBuf, InputFailure> {
-    if let Some(folder) = &checked.folder {
-        return write_file(
-            path,
-            source,
-            "html",
-            &render_with(folder, &checked.verdict, Some(&checked.history)),
-        );
-    }
-    let title = source.to_string();
-    let page = render_parts(&Parts {
-        left_out: checked.left_out,
-        verdict: Some(&checked.verdict),
-        missing: &checked.notes,
-        ..Parts::new(&title, &checked.history)
-    });
-    write_file(path, source, "html", &page)
-}
-
-/// Writes the anomalies that are cycles as graphs.
-fn write_graphs(path: &Path, source: &Source, verdict: &RunVerdict) -> Result<PathBuf, InputFailure> {
-    let graphs = verdict.checkers.iter().flat_map(|checker| {
-        checker.anomalies.iter().filter_map(move |anomaly| {
-            let graph = anomaly.details.get("dot").and_then(serde_json::Value::as_str)?;
-            Some(format!("// {}, found by {}\n{graph}\n", anomaly.name, checker.checker))
-        })
-    });
-    let mut graphs: String = graphs.collect();
-    if graphs.is_empty() {
-        graphs += "// No anomaly is a cycle.\n";
-    }
-    write_file(path, source, "dot", &graphs)
-}
-
-/// Writes a file about a history: to this path, or into it if it is a folder.
-fn write_file(path: &Path, source: &Source, extension: &str, text: &str) -> Result<PathBuf, InputFailure> {
-    let path = if path.is_dir() {
-        let name = source.to_string().trim_matches(['.', '/']).replace(['/', '\\'], "-");
-        path.join(format!("{name}.{extension}"))
-    } else {
-        path.to_owned()
-    };
-    rashomon_results::store::write_text(&path, text)
-        .map_err(|error| InputFailure::output(path.display(), &error))?;
-    Ok(path)
 }

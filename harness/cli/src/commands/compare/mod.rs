@@ -14,7 +14,7 @@ use rashomon_core::{Seed, Validity, Verdict};
 use rashomon_plan::{Plan, PlanError};
 use rashomon_results::comparison::{Baseline, Comparison, MeasuredRun};
 use rashomon_results::measurement::Metric;
-use rashomon_results::{RunVerdict, Status, junit};
+use rashomon_results::{RunFolder, RunVerdict, Status};
 use rashomon_run::RunError;
 use rashomon_run::progress::NoObserver;
 
@@ -22,10 +22,12 @@ use self::flags::CompareArguments;
 use crate::driver::Driver;
 use crate::exit::{CommandError, Exit, fail};
 use crate::input::plan;
-use crate::output::{progress, results, terminal};
+use crate::output::destination::wrong_folder;
+use crate::output::{ending, progress, terminal};
 use design::{Design, Planned};
 
 pub(crate) fn run(arguments: &CompareArguments) -> Result<Exit, CommandError> {
+    RunFolder::check_latest(&arguments.out).map_err(|error| wrong_folder(&error))?;
     let design = Design::new(arguments)?;
     let varied: Vec<String> =
         columns::distinct_lists(arguments).into_iter().map(|(names, _)| names).collect();
@@ -57,14 +59,16 @@ pub(crate) fn run(arguments: &CompareArguments) -> Result<Exit, CommandError> {
     if driver.is_interrupted() {
         errln!("interrupted after {} of {} runs", comparison.runs.len(), comparison.planned);
     }
-    let xml = || junit::render_comparison(&comparison, driver.elapsed());
-    let exit = exit.max(results::write_texts(&arguments.files, xml, || comparison.markdown()));
-    if comparison.runs.is_empty() {
-        return Ok(exit);
-    }
+    let shown = if comparison.runs.is_empty() { Ok(()) } else { show(&comparison, arguments, &driver) };
+    ending::report_comparison(comparison, driver.elapsed());
+    shown.map(|()| exit)
+}
+
+/// Writes the files of a comparison, and prints it.
+fn show(comparison: &Comparison, arguments: &CompareArguments, driver: &Driver) -> Result<(), CommandError> {
     let page = comparison
         .write(&driver.shared.out)
-        .and_then(|()| rashomon_report::comparison::write(&comparison, &driver.shared.out))
+        .and_then(|()| rashomon_report::comparison::write(comparison, &driver.shared.out))
         .map_err(|error| CommandError::harness(&error))?;
     if arguments.json {
         outln!(
@@ -74,7 +78,7 @@ pub(crate) fn run(arguments: &CompareArguments) -> Result<Exit, CommandError> {
     } else {
         outln!("{}\n\n  report  {}", comparison.for_terminal(terminal::width()), page.display());
     }
-    Ok(exit)
+    Ok(())
 }
 
 /// Executes all runs of one seed before the next, so that a change in the load of the machine affects all

@@ -5,6 +5,7 @@ use std::io;
 use std::rc::Rc;
 use std::sync::mpsc::{Receiver, Sender, TryRecvError, channel};
 
+use rashomon_core::inert;
 use rashomon_run::interpreter::shell::{Console, Input};
 use rustix::termios::{OptionalActions, Termios, tcgetattr, tcsetattr};
 use rustyline::completion::Completer;
@@ -38,7 +39,7 @@ impl Printer {
     pub(super) fn print(&self, text: &str) {
         let PrinterState { external, is_reading } = &mut *self.0.borrow_mut();
         let external = external.as_mut().filter(|_| *is_reading);
-        if external.is_none_or(|external| external.print(format!("{text}\n")).is_err()) {
+        if external.is_none_or(|external| external.print(inert(text, false) + "\n").is_err()) {
             outln!("{text}");
         }
     }

@@ -16,6 +16,7 @@ use serde_json::{Value, json};
 use crate::driver::Driver;
 use crate::exit::{CommandError, Exit};
 use crate::input::plan::{program, quoted, resolved};
+use crate::output::destination::{claim_folder_of_runs, wrong_folder};
 use crate::output::results::print_paragraph;
 use runner::LiveRunner;
 
@@ -58,6 +59,8 @@ pub(crate) fn run(arguments: &ShrinkArguments) -> Result<Exit, CommandError> {
     let original = Original::read(&run, |note| errln!("note: {note}"))?;
     let system = &original.plan.system;
     let out = arguments.out.clone().unwrap_or_else(|| run.join("shrunk"));
+    claim_folder_of_runs(&out)?;
+    bug_report::check(&out).map_err(|error| wrong_folder(&error))?;
     let file = out.join(rashomon_plan::system_files::portable::SHRUNK_PLAN);
     let mut driver =
         Driver::start(Environment::Processes, [&original.plan], &out)?.with_jobs(arguments.jobs.into());

@@ -11,6 +11,7 @@ use indicatif::ProgressBar;
 use rashomon_live::logging::OrLog;
 use rashomon_plan::Plan;
 use rashomon_report::index;
+use rashomon_results::store::document;
 use rashomon_results::{RunFolder, RunVerdict};
 use rashomon_run::interpreter::InterpreterError;
 use rashomon_run::progress::NoObserver;
@@ -64,10 +65,9 @@ impl<'a> LiveRunner<'a> {
     pub(super) fn finish(self) -> (Option<PathBuf>, Option<String>) {
         self.bar.finish_and_clear();
         // The `latest` link and the index refer to deleted runs. The result does not depend on them.
-        let latest = self.driver.shared.out.join("latest");
-        let _ = fs::remove_file(&latest);
-        if let Some(example) = &self.example {
-            std::os::unix::fs::symlink(example.id(), latest).or_log("linking the latest run");
+        match &self.example {
+            Some(example) => example.make_latest().or_log("linking the latest run"),
+            None => RunFolder::remove_dangling_latest(&self.driver.shared.out).or_log("removing a link"),
         }
         index::write(&self.driver.shared.out).or_log("writing the index of runs");
         (self.example.map(|run| run.path().to_owned()), self.error)
@@ -163,8 +163,8 @@ impl Runner for LiveRunner<'_> {
         if let Some(outdated) = self.example.take() {
             delete(outdated.path());
         }
-        if let Err(error) = rashomon_results::store::write_text(self.file, &self.best) {
-            self.error = Some(format!("{}: {error}", self.file.display()));
+        if let Err(error) = document::write_whole(self.file, self.best.as_bytes()) {
+            self.error = Some(error.to_string());
         }
     }
 }

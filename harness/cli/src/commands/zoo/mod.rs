@@ -16,8 +16,9 @@ use rashomon_search::zoo::{Effort, Examination, SearchResult, Subject, Variant, 
 use crate::driver::Driver;
 use crate::exit::{CommandError, Exit, fail};
 use crate::input::plan::program;
+use crate::output::ending;
 use crate::output::flags::OutputArguments;
-use crate::output::results::{print_paragraph, write_files};
+use crate::output::results::print_paragraph;
 use crate::output::terminal;
 
 /// Search for every seeded bug, and for violations where none should be reported.
@@ -172,7 +173,8 @@ fn conclude(arguments: &ZooArguments, effort: &Effort, suite: &Suite, examinatio
             print_paragraph("", problem);
         }
     }
-    Exit::from(suite.status).max(kept).max(write_files(suite, &arguments.output.files))
+    ending::report_suite(suite.clone());
+    Exit::from(suite.status).max(kept)
 }
 
 fn suite(

@@ -167,6 +167,11 @@ pub(crate) fn spinner(template: &str) -> ProgressBar {
     ticking(None, template)
 }
 
+/// Says what a spinner waits for. The text may have the name of a file.
+pub(crate) fn describe(bar: &ProgressBar, text: &str) {
+    bar.set_message(rashomon_core::inert(text, false));
+}
+
 fn ticking(count: Option<u64>, template: &str) -> ProgressBar {
     let bar = ProgressBar::with_draw_target(count, target());
     bar.set_style(ProgressStyle::with_template(template).expect("the template is well formed"));

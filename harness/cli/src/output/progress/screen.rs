@@ -145,14 +145,14 @@ fn paint(state: &Mutex<State>, begun: Instant, ended: &Receiver<()>) {
         }
         let log = canvas.log(&unprinted);
         if !log.is_empty() {
-            bar.suspend(|| errln!("{}", log.join("\n")));
+            bar.suspend(|| terminal::draw(&(log.join("\n") + "\n")));
         }
         if is_last {
             return;
         }
         // A frame leaves the cursor at the right edge. There, the echo of Ctrl-C would begin a new row, and
         // the next frame would fail to erase the first row of this one.
-        terminal::write_error(format_args!("\r"));
+        terminal::draw("\r");
     }
 }
 
