@@ -1,12 +1,7 @@
 //! JSON files that are written as a whole and have a version.
 
-<<<<<<< Updated upstream
-use std::fs::{self, File};
-use std::io::ErrorKind;
-=======
 use std::fs::File;
-use std::io::Read;
->>>>>>> Stashed changes
+use std::io::ErrorKind;
 use std::path::Path;
 
 use rashomon_core::text;
