@@ -312,6 +312,11 @@ impl Workload for Kafka {
         invocation.f == "send"
     }
 
+    fn first_reads(&self) -> Vec<Invocation> {
+        let from_start = |keys: &[String]| poll(&keys.iter().map(|key| (key.clone(), 0)).collect());
+        self.keys.all().chunks(LOGS_AT_ONCE).map(from_start).collect()
+    }
+
     fn final_reads(&self) -> Vec<Invocation> {
         let assign = |keys: &[String]| invocation("assign", json!({"keys": keys, "seek-to-beginning": true}));
         self.keys.all().chunks(LOGS_AT_ONCE).map(assign).collect()

@@ -14,6 +14,8 @@ use crate::{Backlog, Field, Register};
 
 /// Values begin above this number, so that they differ from serial ids, and are long enough for a title.
 const FIRST: i64 = 1000;
+/// Number of the first write-once keys that are checked for old data.
+const FIRST_READS: i64 = 10;
 /// Number of the latest records that are fetched again after a crash.
 const RECENT: usize = 8;
 /// Maximum number of keys that are read although their write was aborted.
@@ -244,6 +246,12 @@ impl Workload for Records {
                 self.due.push_back(*number);
             }
         }
+    }
+
+    /// A `fetch` needs an id from the server, so only the keys of `write-once` can be read.
+    fn first_reads(&self) -> Vec<Invocation> {
+        let count = if self.is_write_once { FIRST_READS } else { 0 };
+        (1..=count).map(|number| self.fetch(FIRST + self.offset + number)).collect()
     }
 
     fn final_reads(&self) -> Vec<Invocation> {

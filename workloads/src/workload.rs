@@ -141,6 +141,12 @@ pub trait Workload: Generator<Invocation> {
         false
     }
 
+    /// The reads that would show data from before the run, if they were sent before the first operation.
+    #[doc(hidden)]
+    fn first_reads(&self) -> Vec<Invocation> {
+        self.final_reads()
+    }
+
     /// A read of every key, for the end of a run when all faults are healed. Each is done through every node.
     fn final_reads(&self) -> Vec<Invocation>;
 

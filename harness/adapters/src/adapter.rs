@@ -36,6 +36,9 @@ pub trait Adapter: Debug + Send + Sync {
         None
     }
 
+    /// Where requests go: a host and a port, or the base URL.
+    fn address(&self) -> &Template;
+
     /// The base URL of all requests, if the protocol has URLs.
     fn base(&self) -> Option<&Template> {
         None

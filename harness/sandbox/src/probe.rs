@@ -31,6 +31,18 @@ pub fn check_url(url: &str, tls: Option<&Tls>) -> Result<(), Reason> {
     }
 }
 
+/// Whether an address accepts connections.
+pub fn is_open(address: SocketAddr) -> bool {
+    connect(address).is_ok()
+}
+
+/// All addresses of a URL, or of a host with a port. Empty if it is invalid, which its first use reports.
+pub fn resolve(address: &str) -> Vec<SocketAddr> {
+    let url =
+        if address.contains("://") { Url::parse(address) } else { Url::parse(&format!("tcp://{address}")) };
+    url.ok().and_then(|url| url.socket_addrs(|| None).ok()).unwrap_or_default()
+}
+
 fn connect(address: impl ToSocketAddrs) -> io::Result<TcpStream> {
     let resolved: Vec<SocketAddr> = address.to_socket_addrs()?.collect();
     let address = resolved

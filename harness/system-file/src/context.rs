@@ -192,7 +192,7 @@ impl<'a> NodeContext<'a> {
     }
 
     /// How this node appears in `{peers}` and `{all}`: the role's `peer`, or else the node's IP address.
-    pub(super) fn peer(self) -> String {
+    pub fn peer(self) -> String {
         self.role().peer.as_ref().map_or_else(|| self.value("ip"), |peer| self.expand(peer))
     }
 

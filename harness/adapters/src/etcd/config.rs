@@ -60,6 +60,10 @@ impl EtcdClient {
 }
 
 impl Adapter for EtcdClient {
+    fn address(&self) -> &Template {
+        &self.address
+    }
+
     fn expresses(&self, example: &RequestExample<'_>) -> Result<(), AdapterError> {
         let (kind, needed) = RequestType::of(example);
         needed.is_among(&kind, &super::REQUESTS).map_err(AdapterError::Request)

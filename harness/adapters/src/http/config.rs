@@ -297,6 +297,10 @@ fn read_headers(table: &mut Table, fields: &[&str], mut headers: Headers) -> Res
 }
 
 impl Adapter for HttpClient {
+    fn address(&self) -> &Template {
+        &self.base
+    }
+
     fn expresses(&self, example: &RequestExample<'_>) -> Result<(), AdapterError> {
         let (kind, mut needed) = RequestType::of(example);
         let request = defined(&self.requests, &kind)?;

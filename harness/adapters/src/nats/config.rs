@@ -34,6 +34,10 @@ impl NatsClient {
 }
 
 impl Adapter for NatsClient {
+    fn address(&self) -> &Template {
+        &self.address
+    }
+
     fn expresses(&self, example: &RequestExample<'_>) -> Result<(), AdapterError> {
         let (kind, needed) = RequestType::of(example);
         let has = |field| needed.fields.contains(field);

@@ -104,6 +104,10 @@ impl PostgresRequest {
 }
 
 impl Adapter for PostgresClient {
+    fn address(&self) -> &Template {
+        &self.address
+    }
+
     fn expresses(&self, example: &RequestExample<'_>) -> Result<(), AdapterError> {
         let (kind, needed) = RequestType::of(example);
         match defined(&self.requests, &kind)? {

@@ -83,6 +83,10 @@ impl RedisRequest {
 }
 
 impl Adapter for RedisClient {
+    fn address(&self) -> &Template {
+        &self.address
+    }
+
     fn expresses(&self, example: &RequestExample<'_>) -> Result<(), AdapterError> {
         let (kind, needed) = RequestType::of(example);
         let request = defined(&self.requests, &kind)?;

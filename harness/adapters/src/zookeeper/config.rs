@@ -46,6 +46,10 @@ impl ZooKeeperClient {
 }
 
 impl Adapter for ZooKeeperClient {
+    fn address(&self) -> &Template {
+        &self.address
+    }
+
     fn expresses(&self, example: &RequestExample<'_>) -> Result<(), AdapterError> {
         let (kind, needed) = RequestType::of(example);
         needed.is_among(&kind, &super::REQUESTS).map_err(AdapterError::Request)

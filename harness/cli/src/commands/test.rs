@@ -251,9 +251,15 @@ impl ManyRuns<'_> {
                 results.highlights.add(outcome);
             }
             // An error in the system file affects every seed, but not the other systems.
-            Err(error) if error.is_usage() && (sweep.cases.is_empty() || self.selection.is_several()) => {
-                sweep.is_over |= sweep.cases.is_empty();
-                if self.selection.is_several() {
+            Err(error)
+                if error.is_usage()
+                    && (sweep.cases.is_empty() || error.is_lasting() || self.selection.is_several()) =>
+            {
+                sweep.is_over |= sweep.cases.is_empty() || error.is_lasting();
+                // The error must not hide a violation of an earlier seed.
+                if self.selection.is_several()
+                    || sweep.cases.iter().any(|case| case.status == Status::Invalid)
+                {
                     sweep.cases.push(self.driver.not_started(
                         name,
                         &run.plan,

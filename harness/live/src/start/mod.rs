@@ -1,5 +1,6 @@
 //! When nodes start: in the order of their dependencies, both the first time and after a fault.
 
+mod foreign_servers;
 mod progress;
 mod ports;
 mod http_port;
@@ -9,6 +10,7 @@ use std::time::Duration;
 use rashomon_backends::{Backends, Node, Nodes, StartRule};
 use rashomon_core::{ActiveClock, Link, NodeId, Time};
 
+pub(crate) use foreign_servers::{PortClaims, check_addresses};
 pub(crate) use http_port::{HttpPortSearch, given_http_port, needs_http_port};
 pub(crate) use ports::PortWait;
 pub(crate) use progress::Progress;

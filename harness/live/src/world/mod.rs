@@ -42,7 +42,7 @@ use tokio::sync::mpsc::Receiver;
 use crate::checks::Checks;
 use crate::leaders::Leaders;
 use crate::operations::Operations;
-use crate::start::Starts;
+use crate::start::{PortClaims, Starts};
 use crate::statistics::Statistics;
 use crate::suite::Suite;
 
@@ -74,6 +74,7 @@ pub struct LiveWorld {
     leaders: Leaders,
     operations: Operations,
     suite: Suite,
+    claims: PortClaims,
 }
 
 impl LiveWorld {

@@ -23,7 +23,9 @@ use super::LiveWorld;
 use crate::checks::Checks;
 use crate::leaders::Leaders;
 use crate::operations::Operations;
-use crate::start::{HttpPortSearch, PortWait, Progress, Starts, given_http_port, needs_http_port};
+use crate::start::{
+    HttpPortSearch, PortClaims, PortWait, Progress, Starts, check_addresses, given_http_port, needs_http_port,
+};
 use crate::suite::Suite;
 
 /// Capacity of the notice channel.
@@ -47,6 +49,7 @@ impl LiveWorld {
             return Err(doing("starting the cluster")(io::Error::other(limit)));
         }
         let mut world = LiveWorld::assemble(config)?;
+        world.claims = check_addresses(&world.nodes, world.config.fabric)?;
         let hosted = world.nodes.iter().filter_map(|node| Some((node.context()?, &node.machine)));
         let scratch = world.config.dir.join("nodes");
         world.network.host_program(&hosted.collect::<Vec<_>>(), world.clients.machine(), &scratch)?;
@@ -100,6 +103,7 @@ impl LiveWorld {
             leaders: Leaders::default(),
             operations: Operations::new(&config),
             suite: Suite::new(&config, &machines.clients, &sender),
+            claims: PortClaims::default(),
             exited: Vec::new(),
             events: VecDeque::new(),
             faults: FaultRecord::default(),

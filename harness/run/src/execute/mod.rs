@@ -156,14 +156,28 @@ pub enum RunError {
         /// The folder with the output of nodes and clients.
         folder: PathBuf,
     },
+    /// The run has ended before its first write, for a reason that later runs would have too, such as old data.
+    #[error("{reason}\nthe whole output is in {}", folder.display())]
+    Refused {
+        /// The reason, with advice.
+        reason: String,
+        /// The folder of the run.
+        folder: PathBuf,
+    },
 }
 
 impl RunError {
+    /// Whether the error ends a series of runs, even if earlier runs have started.
+    pub fn is_lasting(&self) -> bool {
+        matches!(self, RunError::Refused { .. })
+    }
+
     /// Whether the description of the system is wrong. Otherwise the harness or the machine has failed.
     pub fn is_usage(&self) -> bool {
         matches!(
             self,
             RunError::NoService { .. }
+                | RunError::Refused { .. }
                 | RunError::Lease(_)
                 | RunError::Start { source: WorldError::Node { .. }, .. }
                 | RunError::World { source: WorldError::Node { .. }, .. }
@@ -371,15 +385,7 @@ fn perform(
         folder.write_result(name, &text)?;
     }
     world.check().map_err(|source| RunError::World { source, folder: folder.path().to_owned() })?;
-    if let Some(InterpreterError::NoService(mut reason)) = failure {
-        if starvation::is_starved(&record.stalls, Time::ZERO..world.now()) {
-            reason += "\nStalls of the machine took more than half of the time, which may matter.";
-        }
-        return Err(RunError::NoService {
-            reason: notes::with_advice(&plan, &world.explain_no_service(reason)),
-            folder: folder.path().to_owned(),
-        });
-    }
+    check_start(failure.as_ref(), &plan, &record, world.as_mut(), folder.path())?;
 
     rules.add_custom_faults(&record);
     record.untested = untested_faults(&plan, &mut record, world.as_mut());
@@ -412,6 +418,33 @@ fn perform(
     let facts =
         Facts { info, rules, record, trial_commands, retry: settings.retry(&plan), ..Facts::default() };
     Ok(Performed { plan, stored_plan, facts, failure, trace })
+}
+
+/// Returns an error if this failure of the interpreter leaves the run without a verdict.
+fn check_start(
+    failure: Option<&InterpreterError>,
+    plan: &Plan,
+    record: &Record,
+    world: &mut dyn RunWorld,
+    folder: &Path,
+) -> Result<(), RunError> {
+    let folder = folder.to_owned();
+    match failure {
+        Some(InterpreterError::OldData(reason)) => {
+            Err(RunError::Refused { reason: notes::with_advice(plan, reason), folder })
+        }
+        Some(InterpreterError::NoService(reason)) => {
+            let mut reason = reason.clone();
+            if starvation::is_starved(&record.stalls, Time::ZERO..world.now()) {
+                reason += "\nStalls of the machine took more than half of the time, which may matter.";
+            }
+            Err(RunError::NoService {
+                reason: notes::with_advice(plan, &world.explain_no_service(reason)),
+                folder,
+            })
+        }
+        Some(InterpreterError::World(_) | InterpreterError::Store(_)) | None => Ok(()),
+    }
 }
 
 /// Runs `source` in the world that `start` creates, checks the history, and writes the results to `folder`.

@@ -72,6 +72,9 @@ pub enum InterpreterError {
     /// a request and its result.
     #[error("{0}")]
     NoService(String),
+    /// A read before the first write has not shown the initial state. The text has the read and advice.
+    #[error("{0}")]
+    OldData(String),
 }
 
 /// The result of an action whose error ends the run without being a violation of the system.

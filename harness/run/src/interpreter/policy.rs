@@ -23,8 +23,10 @@ pub(crate) struct Policy<'a> {
     pub(crate) counts_overlap: bool,
     /// Whether the verdict has a result for each trial.
     pub(crate) lists_trials: bool,
-    /// Whether the cluster outlives the run. It may have old data, and its faults cannot be cut short.
+    /// Whether the cluster outlives the run. Its faults cannot be cut short.
     pub(crate) has_lasting_cluster: bool,
+    /// How the user gets rid of old data. `None` if there can be none, or if the initial state is unknown.
+    pub(crate) old_data_advice: Option<&'static str>,
     /// Whether Kubernetes restarts the nodes, which can take minutes.
     pub(crate) awaits_kubelet: bool,
     /// Whether the user's commands may change the membership. A stuck change can then be their fault.
@@ -72,6 +74,7 @@ impl Policy<'_> {
                 && !matches!(kind, SystemKind::Maelstrom),
             lists_trials: kind.is_program(),
             has_lasting_cluster: plan.is_exclusive(),
+            old_data_advice: old_data_advice(plan),
             awaits_kubelet: system_file.is_some_and(ExternalProgram::has_pods),
             has_membership_commands: kind.is_black_box(),
             throttles_final_reads: kind.is_program(),
@@ -82,4 +85,29 @@ impl Policy<'_> {
             system_file,
         }
     }
+}
+
+fn old_data_advice(plan: &Plan) -> Option<&'static str> {
+    // Maelstrom has names of its own for the built-in workloads.
+    let is_built_in = matches!(plan.system.kind, SystemKind::Maelstrom)
+        || rashomon_workloads::by_name(&plan.workload).is_some();
+    // A user's own workload may begin with any state.
+    if plan.custom_workload().is_some() || !is_built_in {
+        return None;
+    }
+    Some(match &plan.system.kind {
+        SystemKind::Reference(_) | SystemKind::ReferenceAsBlackBox(_) => return None,
+        SystemKind::Program { .. } if plan.is_exclusive() => {
+            "Delete it in `setup` of [cluster], which precedes each run."
+        }
+        SystemKind::Program { program, .. } if !program.images().is_empty() => {
+            "To start with an empty folder instead of a mounted one, add its path in the container to the role: \
+             volumes = [\"/that/target\"]"
+        }
+        SystemKind::Program { .. } => "Let the program keep its data in {dir}, which is empty in each run.",
+        SystemKind::Maelstrom => {
+            "Let the program keep its data in its working folder, which is empty in each run."
+        }
+        SystemKind::Service => "Start each run with an empty system.",
+    })
 }

@@ -178,7 +178,12 @@ impl Exploration<'_> {
             Err(failure) => {
                 let verdict = not_run(plan, failure.to_string());
                 // If an earlier run started, the system file is not at fault.
-                if failure.is_usage() && !sweep.cases.is_empty() || self.is_interrupted() {
+                // An error that ends the search must not hide a violation.
+                let has_violation = sweep.cases.iter().any(|case| case.status == Status::Invalid);
+                sweep.is_over |= failure.is_lasting();
+                if failure.is_usage() && (!failure.is_lasting() || has_violation) && !sweep.cases.is_empty()
+                    || self.is_interrupted()
+                {
                     sweep.cases.push(swept_case(plan, &verdict));
                 } else {
                     *error = Some(SearchError { is_usage: failure.is_usage(), text: failure.to_string() });

@@ -91,7 +91,8 @@ fn every_key_must_be_readable_at_the_end() {
 fn a_queue_that_never_becomes_empty_does_not_fill_the_history() {
     let program = Program { layout: Layout::Single, workload: Workload::Queue, ..Program::default() };
     let interceptor: Interceptor = |request| {
-        Some(if request.body["type"] == "dequeue" { Answer::Value(1) } else { Answer::Acknowledge })
+        let element = if request.earlier_replies < 50 { Answer::Missing } else { Answer::Value(1) };
+        Some(if request.body["type"] == "dequeue" { element } else { Answer::Acknowledge })
     };
     let outcome = Scenario { interceptor: Some(interceptor), ..Scenario::new(program, NO_FAULTS) }
         .run()

@@ -203,7 +203,7 @@ impl Node {
             }
             // Otherwise new writes could replace all lost values before a client reads one.
             ("in-memory" | "no-fsync", true) if self.has_restarted && count < 15 => (507, "warming up"),
-            ("garbage", false) if count > 10 => (200, r#"{"value":"@@garbage"}"#),
+            ("garbage", false) if count > 40 => (200, r#"{"value":"@@garbage"}"#),
             _ => return None,
         })
     }
@@ -231,7 +231,8 @@ impl Node {
     fn execute(&self, key: &str, value: Option<&str>) -> Reply {
         let mut log = self.log.lock().unwrap();
         let Some(value) = value else {
-            let value = log.get(key).unwrap_or("null");
+            let value =
+                log.get(key).unwrap_or(if self.behaviour == "zero-for-missing" { "0" } else { "null" });
             return (
                 200,
                 match self.behaviour {

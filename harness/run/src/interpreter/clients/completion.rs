@@ -89,7 +89,7 @@ pub(crate) fn decode_values(plan: &Plan, outcome: &mut Outcome) -> bool {
 
 /// Parses the strings in a program's reply if only that makes it fit, as with `"3"` for 3. The built-in
 /// protocols have done so already, so client programs are treated alike.
-pub(super) fn parse_strings(workload: &dyn Workload, invocation: &Invocation, outcome: &mut Outcome) {
+pub(crate) fn parse_strings(workload: &dyn Workload, invocation: &Invocation, outcome: &mut Outcome) {
     if let Outcome::Ok(_, reply) = outcome
         && workload.response(invocation, reply).is_err()
     {

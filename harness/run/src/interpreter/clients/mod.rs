@@ -20,7 +20,7 @@ use rashomon_workloads::{Backlog, Workload};
 
 use super::TICK;
 use backoff::Backoff;
-pub(crate) use completion::{Completed, decode_values, op};
+pub(crate) use completion::{Completed, decode_values, op, parse_strings};
 use mixer::Mixer;
 pub(crate) use mixer::Situation;
 use pool::ClientPool;

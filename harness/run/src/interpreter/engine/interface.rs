@@ -425,6 +425,10 @@ impl<'a> Interpreter<'a> {
         self.world
     }
 
+    pub(crate) fn workload_mut(&mut self) -> &mut dyn Workload {
+        self.clients.workload_mut()
+    }
+
     pub(crate) fn workload(&self) -> &dyn Workload {
         self.clients.workload()
     }

@@ -23,8 +23,8 @@ const POLL: Duration = Duration::from_millis(10);
 impl Interpreter<'_> {
     pub(super) fn warm_up(&mut self) -> Step {
         self.reporter.enter(Phase::WarmingUp);
-        health::check_empty(self)?;
         if self.policy.is_by_hand {
+            health::check_empty(self)?;
             self.observation.trust_one_write();
             health::await_first_read(self)?;
             self.baseline.writes.is_tried = true;

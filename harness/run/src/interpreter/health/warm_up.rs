@@ -25,7 +25,7 @@ const READS: u64 = 30;
 const TRIES: usize = 3;
 const PAUSE: Duration = Duration::from_millis(250);
 
-/// Runs one operation at a time until a write succeeds. If only reads succeed, the run continues, and the
+/// Looks for old data, and then runs one operation at a time until a write succeeds. If only reads succeed, the run continues, and the
 /// verdict reports the lack of writes.
 pub(crate) fn await_first_write(run: &mut Interpreter<'_>) -> Step {
     if let Some(program) = run.policy().system_file
@@ -35,6 +35,7 @@ pub(crate) fn await_first_write(run: &mut Interpreter<'_>) -> Step {
     }
     let timeout = run.baseline().warm_up_timeout;
     let end = run.deadline(run.now(), timeout);
+    super::check_empty(run)?;
     let mut pause = MAX_PAUSE / 64;
     let mut last = String::new();
     while !run.baseline().writes.has_any()
