@@ -99,7 +99,7 @@ fn nodes_on_tun(nodes: u32, command: &str, ready: &str, nemesis: &str) -> Result
 /// Measures TCP between two nodes on the `tun` network. They measure before they report that they are ready,
 /// and so before any fault.
 fn on_tun(nemesis: &str) -> Result<Measurements> {
-    let command = format!("{} peer {{index}} {{peers}} --stay", std::env::current_exe()?.display());
+    let command = format!("\"{}\" peer {{index}} {{peers}} --stay", std::env::current_exe()?.display());
     let folder = nodes_on_tun(2, &command, "serving|round trip", nemesis)?;
     parse(&std::fs::read_to_string(folder.path().join("latest/nodes/n2/stderr.log"))?)
 }

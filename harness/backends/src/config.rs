@@ -13,7 +13,7 @@ use rashomon_core::{
 use rashomon_process::trace::Tracer;
 use rashomon_remote::pods::PodLease;
 use rashomon_sandbox::messages::Traps;
-use rashomon_system_file::Program;
+use rashomon_system_file::{PlainPaths, Program};
 
 /// The configuration of a live run.
 #[derive(Clone, Debug)]
@@ -55,6 +55,8 @@ pub struct Config {
     pub run: RunId,
     /// The run's folder. The world writes `nodes/<id>/` there.
     pub dir: PathBuf,
+    /// The paths that a program gets for that folder, and for the folder of its system file.
+    pub plain_paths: PlainPaths,
     /// The seeded bugs to enable in the nodes.
     pub bugs: Vec<String>,
     /// The options of the system that the plan sets.
@@ -108,6 +110,7 @@ impl Config {
             seed,
             run,
             dir,
+            plain_paths: PlainPaths::default(),
             crash_points: false,
             tracked_roles: None,
             defers_setup: false,

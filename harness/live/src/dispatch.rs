@@ -2,7 +2,7 @@
 
 use rashomon_process::subprocess::{Subprocess, SubprocessError, doing};
 use rashomon_remote::agent;
-use rashomon_sandbox::{container, disk, redactor, supervisor};
+use rashomon_sandbox::{container, disk, links, redactor, supervisor};
 
 /// Does the work of a subprocess. Call it from the main thread, before any other thread starts.
 pub fn run_subprocess(subprocess: &Subprocess) -> Result<(), SubprocessError> {
@@ -11,6 +11,7 @@ pub fn run_subprocess(subprocess: &Subprocess) -> Result<(), SubprocessError> {
         Subprocess::Pipes(config) => match supervisor::run_piped(config.as_deref())? {},
         Subprocess::Disk(folder) => disk::serve(folder)?,
         Subprocess::Redactor => redactor::run()?,
+        Subprocess::Links(parent) => links::keep_folder(parent)?,
         Subprocess::Container => container::enter(),
         Subprocess::Exporter => container::export(),
         Subprocess::Agent => agent::serve().map_err(doing("injecting faults"))?,

@@ -47,4 +47,4 @@ pub use rashomon_sandbox::disk::{acquire_disk, best_disk, check_disk, check_fuse
 pub use rashomon_sandbox::log_watch::{LogFindings, LogMatches};
 pub use rashomon_sandbox::messages::Traps;
 pub use rashomon_sandbox::supervisor::{check_clocks, check_slow_disks, check_threads, holdable_calls};
-pub use rashomon_sandbox::{command, container};
+pub use rashomon_sandbox::{command, container, links};

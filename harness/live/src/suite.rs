@@ -108,7 +108,7 @@ impl Suite {
         };
         let (reader, running) = output.follow(&self.machine, &line, self.notices.clone())?;
         nodes.add_readers([reader]);
-        line.sdk = Some(line.sdk_path(&folder, self.starts));
+        line.sdk = Some(line.sdk_path(&self.config.plain_paths.of(&folder), self.starts));
 
         let mut task = Task::new(line, &template.place, &self.config.executable);
         if suite.role.is_some() {
@@ -164,9 +164,9 @@ fn setup_timeout(program: &Program) -> Duration {
 
 /// The command line of a test that runs outside any container.
 fn local_command(context: NodeContext<'_>, command: &CommandTemplate) -> io::Result<CommandLine> {
-    let dir = context.run.join("tests");
+    let dir = context.plain.of(context.run).join("tests");
     std::fs::create_dir_all(&dir)?;
     let value = |name: &str| if name == "dir" { dir.display().to_string() } else { context.value(name) };
     let words = command.words.iter().map(|word| word.expand(value)).collect();
-    Ok(CommandLine::in_run(context.program, context.run, words))
+    Ok(CommandLine::in_run(context.program, context.run, context.plain, words))
 }

@@ -23,6 +23,8 @@ pub enum Subprocess {
     Disk(PathBuf),
     /// Removes the secrets from the files of nodes if the harness is killed.
     Redactor,
+    /// Owns a temporary folder in this folder, for the links that give programs plain paths.
+    Links(PathBuf),
     /// Enters a container, and executes a command in it.
     Container,
     /// Exports an image into the cache.
@@ -46,6 +48,7 @@ impl Subprocess {
             Subprocess::Pipes(config) => ("pipes", config),
             Subprocess::Disk(folder) => ("disk", Some(folder)),
             Subprocess::Redactor => ("redactor", None),
+            Subprocess::Links(parent) => ("links", Some(parent)),
             Subprocess::Container => ("container", None),
             Subprocess::Exporter => ("exporter", None),
             Subprocess::Agent => ("agent", None),
@@ -61,6 +64,7 @@ impl Subprocess {
             ("pipes", config) => Subprocess::Pipes(config),
             ("disk", Some(folder)) => Subprocess::Disk(folder),
             ("redactor", None) => Subprocess::Redactor,
+            ("links", Some(parent)) => Subprocess::Links(parent),
             ("container", None) => Subprocess::Container,
             ("exporter", None) => Subprocess::Exporter,
             ("agent", None) => Subprocess::Agent,
@@ -107,6 +111,7 @@ mod tests {
             Pipes(None),
             Disk(path()),
             Redactor,
+            Subprocess::Links(path()),
             Container,
             Exporter,
             Subprocess::Agent,

@@ -35,7 +35,8 @@ impl NodeCommands for NodeContext<'_> {
     }
 
     fn client_command(self, words: &[Template]) -> CommandLine {
-        CommandLine::in_run(self.program, self.run, words.iter().map(|word| self.expand(word)).collect())
+        let words = words.iter().map(|word| self.expand(word)).collect();
+        CommandLine::in_run(self.program, self.run, self.plain, words)
     }
 
     fn command(self, command: &CommandTemplate) -> CommandLine {
@@ -45,7 +46,7 @@ impl NodeCommands for NodeContext<'_> {
     fn start_command(self, command: &CommandTemplate) -> CommandLine {
         let line = self.command(command);
         match self.process().and_then(|process| process.workdir.as_ref()) {
-            Some(workdir) => line.moved_to(self.expand(workdir).as_ref()),
+            Some(workdir) => line.moved_to(self.expand(workdir).as_ref(), self.plain),
             None => line,
         }
     }
@@ -67,8 +68,8 @@ impl NodeCommands for NodeContext<'_> {
             );
         }
         let line = self.client_command(&command.words);
-        let account =
-            user.or(role.user()).and_then(|user| Account::for_folders(user, &self.dir(), &line.folder));
+        let home = self.plain.of(&self.dir());
+        let account = user.or(role.user()).and_then(|user| Account::for_folders(user, &home, &line.folder));
         CommandLine { env, account, ..line }
     }
 }

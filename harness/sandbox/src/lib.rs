@@ -19,6 +19,7 @@ mod log;
 
 pub mod context;
 pub mod line;
+pub mod links;
 pub mod messages;
 pub mod probe;
 mod sync;

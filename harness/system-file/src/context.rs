@@ -15,6 +15,7 @@ use super::file::commands::{NodeCondition, Pattern};
 use super::file::launch::ProcessSpec;
 use super::file::roles::Role;
 use super::image::container::{Container, DIR, SHARED};
+use super::plain_paths::PlainPaths;
 
 /// The address of every node.
 pub type NodeAddresses = BTreeMap<NodeId, Ipv4Addr>;
@@ -70,6 +71,8 @@ pub struct NodeContext<'a> {
     pub addresses: &'a NodeAddresses,
     /// The run's folder.
     pub run: &'a Path,
+    /// The paths that commands and templates get for the folders of the run and of the system file.
+    pub plain: &'a PlainPaths,
     /// The node.
     pub node: NodeId,
 }
@@ -222,9 +225,9 @@ impl<'a> NodeContext<'a> {
                 .cloned()
                 .unwrap_or_else(|| self.addresses[&self.node].to_string()),
             "dir" if self.container().is_some() => DIR.to_owned(),
-            "dir" => self.disk().to_string_lossy().into_owned(),
+            "dir" => self.plain.of(&self.disk()).to_string_lossy().into_owned(),
             "shared" if self.container().is_some() => SHARED.to_owned(),
-            "shared" => Program::shared_folder(self.run).to_string_lossy().into_owned(),
+            "shared" => self.plain.of(&Program::shared_folder(self.run)).to_string_lossy().into_owned(),
             "role" => role.name.clone(),
             "role-index" => (index + 1).to_string(),
             "role-index0" => index.to_string(),

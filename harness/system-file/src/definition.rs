@@ -213,8 +213,11 @@ impl Program {
 
     /// Checks that the program is installed. Returns its version, if the file has a command that prints it.
     pub fn installed(&self) -> Result<Option<&str>, ProgramError> {
-        let version =
-            self.installation.check(|words| local_command(words, &self.folder.path(), &self.path))?;
+        let folder = self.folder.path();
+        // `PATH` could not hold the path of the folder if that has a colon.
+        let relative = |path: &PathBuf| Path::new(".").join(path.strip_prefix(&folder).unwrap_or(path));
+        let path: Vec<PathBuf> = self.path.iter().map(relative).collect();
+        let version = self.installation.check(|words| local_command(words, &folder, &path))?;
         let mut users = self
             .roles
             .iter()

@@ -9,6 +9,7 @@ use super::file::launch::Launch;
 use super::file::roles::Role;
 use super::image::container::MountUser;
 use super::image::mount::Mount;
+use super::plain_paths::PlainPaths;
 use super::{BackendCapabilities, Program, secrets};
 
 impl Program {
@@ -156,8 +157,15 @@ impl Program {
         let (addresses, mut users) = (NodeAddresses::new(), Vec::new());
         for node in NodeId::first(nodes).into_iter().filter(|_| mount.origin().is_some()) {
             for program in std::iter::once(self).chain(self.upgrade.as_deref()) {
-                let role = &program.roles
-                    [NodeContext { program, addresses: &addresses, run: Path::new("/"), node }.position().0];
+                let role = &program.roles[NodeContext {
+                    program,
+                    addresses: &addresses,
+                    run: Path::new("/"),
+                    plain: PlainPaths::NONE,
+                    node,
+                }
+                .position()
+                .0];
                 let Launch::Image(process, container) = &role.launch else { continue };
                 let same = container.options.mounts.iter().filter(|other| other.origin() == mount.origin());
                 users.extend(same.map(|mount| MountUser {

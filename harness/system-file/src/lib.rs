@@ -21,6 +21,7 @@ mod image;
 mod user;
 
 mod context;
+mod plain_paths;
 mod templates;
 
 mod exit;
@@ -47,6 +48,7 @@ pub use image::user::ImageUser;
 pub use image::{ExportImage, HealthCheck, Image, ImageConfig, check_engine};
 pub use installation::local_command;
 pub use localhost::{SharedPorts, shared_ports};
+pub use plain_paths::{PlainPaths, is_plain_path};
 pub use rashomon_adapters::fields::ProgramError;
 pub use rashomon_adapters::{ClientProtocol, ValueSize, join_command, plain, quoted, secrets};
 pub use sources::{Sources, relative};

@@ -152,8 +152,8 @@ mod tests {
     use std::path::Path;
 
     use super::*;
-    use crate::example_addresses;
     use crate::testing::parse;
+    use crate::{PlainPaths, example_addresses};
 
     /// For each machine with shared ports: its name, its own ports, and after `>` those of others.
     fn shared(roles: &str, base: &str) -> String {
@@ -163,7 +163,13 @@ mod tests {
         );
         let program = &parse(&text).unwrap();
         let addresses = &example_addresses(program.nodes);
-        let context = |node: &NodeId| NodeContext { program, addresses, run: Path::new("/"), node: *node };
+        let context = |node: &NodeId| NodeContext {
+            program,
+            addresses,
+            run: Path::new("/"),
+            plain: PlainPaths::NONE,
+            node: *node,
+        };
         let nodes: Vec<_> = addresses.keys().map(context).collect();
         let line = |(node, ports): (NodeId, SharedPorts)| {
             let remote: Vec<u16> = ports.remote.iter().map(SocketAddrV4::port).collect();

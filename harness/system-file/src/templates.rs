@@ -15,6 +15,7 @@ use super::context::{NodeAddresses, NodeContext};
 use super::definition::Program;
 use super::file::Folder;
 use super::file::keys::TEMPLATE;
+use super::plain_paths::PlainPaths;
 
 /// Maximum number of steps for rendering a template.
 const FUEL: u64 = 1_000_000;
@@ -100,7 +101,13 @@ pub fn example_addresses(nodes: u16) -> NodeAddresses {
 pub(super) fn try_out(program: &mut Program) -> Result<(), ProgramError> {
     let addresses = example_addresses(program.nodes);
     for node in NodeId::first(program.nodes) {
-        let context = NodeContext { program, addresses: &addresses, run: Path::new("/"), node };
+        let context = NodeContext {
+            program,
+            addresses: &addresses,
+            run: Path::new("/"),
+            plain: PlainPaths::NONE,
+            node,
+        };
         let files = context.role().files().iter().map(|file| file.render(context));
         let files = files.collect::<Result<Vec<_>, _>>()?;
         let (role, shared) = (context.position().0, context.value("shared"));

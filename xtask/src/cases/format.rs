@@ -23,6 +23,7 @@ pub(super) struct Fixture {
     pub variables: Table,
     pub secrets: Vec<String>,
     pub in_memory: bool,
+    pub odd_folder: bool,
     pub own_binary: bool,
     pub setup: Vec<Spanned<Step>>,
     pub case: Vec<Case>,

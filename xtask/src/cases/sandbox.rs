@@ -22,6 +22,8 @@ use crate::retry::{self, EarlierVerdicts, Outcome};
 const AS_USER: &str = "as-user";
 /// The `PATH` of the ordinary user, who may be unable to read the folders in root's `PATH`.
 const USER_PATH: &str = "/usr/local/bin:/usr/bin:/bin";
+/// The beginning of a name that a shell would split and expand.
+const ODD_NAME: &str = "case für $USER's ";
 
 /// The absolute paths of the repository and of the binaries that cases run.
 #[derive(Clone, Debug)]
@@ -57,8 +59,9 @@ impl Sandbox {
 
         // The ordinary user may be unable to reach the repository and root's `TMPDIR`.
         let parent = if has_user { PathBuf::from("/tmp") } else { env::temp_dir() };
-        let work = public_folder(if fixture.in_memory { Path::new("/dev/shm") } else { &parent })?;
-        let bin = public_folder(&parent)?;
+        let name = if fixture.odd_folder { ODD_NAME } else { "case-" };
+        let work = public_folder(name, if fixture.in_memory { Path::new("/dev/shm") } else { &parent })?;
+        let bin = public_folder("case-", &parent)?;
         install(&paths.xtask, &bin.path().join("xtask"))?;
         if !fixture.own_binary {
             install(&paths.rashomon, &bin.path().join("rashomon"))?;
@@ -219,8 +222,8 @@ fn check_need(need: Need, rashomon: &Path) -> Result<()> {
 }
 
 /// A temporary folder that every user can read, since some servers give up root before they read their files.
-fn public_folder(parent: &Path) -> Result<TempDir> {
-    let folder = TempDir::with_prefix_in("case-", parent.canonicalize()?)?;
+fn public_folder(prefix: &str, parent: &Path) -> Result<TempDir> {
+    let folder = TempDir::with_prefix_in(prefix, parent.canonicalize()?)?;
     fs::set_permissions(&folder, Permissions::from_mode(0o755))?;
     Ok(folder)
 }

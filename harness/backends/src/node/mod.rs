@@ -79,6 +79,7 @@ impl Node {
             program: self.program.as_deref()?,
             addresses: &self.addresses,
             run: &self.config.dir,
+            plain: &self.config.plain_paths,
             node: self.id,
         })
     }

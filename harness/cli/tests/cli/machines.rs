@@ -126,7 +126,7 @@ fn a_failed_start_shows_the_quotes_of_its_command_and_explains_them() {
 fn a_failed_start_on_a_host_is_quoted_and_its_kill_is_counted() {
     let mut node = std::process::Command::new("sleep").arg("1000").spawn().unwrap();
     let folder = system(&format!(
-        "hosts = ['127.0.0.1']\nready = {{ command = 'true' }}\nagent = '{}'\nfind = 'echo {}'\nstart = 'echo no such unit >&2; exit 5'",
+        "hosts = ['127.0.0.1']\nready = {{ command = 'true' }}\nagent = '\"{}\"'\nfind = 'echo {}'\nstart = 'echo no such unit >&2; exit 5'",
         env!("CARGO_BIN_EXE_rashomon"),
         node.id()
     ));

@@ -17,7 +17,7 @@ use rashomon_net::presence::Presence;
 use rashomon_process::clock::Clock;
 use rashomon_process::machine::{Isolation, Machine};
 use rashomon_process::notice::Notice;
-use rashomon_system_file::{NodeAddresses, NodeContext, Program};
+use rashomon_system_file::{NodeAddresses, NodeContext, PlainPaths, Program};
 use serde_json::{Value, json};
 use tokio::runtime::{Builder, Runtime};
 use tokio::sync::mpsc::{Receiver, channel};
@@ -73,7 +73,10 @@ fn of_program(program: &Program, addresses: &NodeAddresses) -> Result<AnyServer,
         shared: &SharedState::default(),
         clock: Clock::starting_now(),
     };
-    AnyServer::of_program(NodeContext { program, addresses, run: root, node: NodeId(1) }, environment)
+    AnyServer::of_program(
+        NodeContext { program, addresses, run: root, plain: PlainPaths::NONE, node: NodeId(1) },
+        environment,
+    )
 }
 
 /// Clients of some servers.

@@ -89,7 +89,13 @@ impl CustomFaults {
         let entry = match &fault.heal {
             Some(heal) if backends.of(node.id).capabilities().exclusive => {
                 let name = format!("{:06}-{kind}-{}", id.0, node.id);
-                let recorded = ledger::record(&self.config.dir, &name, &task(heal), fault.timeout);
+                let recorded = ledger::record(
+                    &self.config.dir,
+                    &self.config.plain_paths,
+                    &name,
+                    &task(heal),
+                    fault.timeout,
+                );
                 Some(recorded.map_err(doing("recording an active fault"))?)
             }
             _ => None,

@@ -12,7 +12,7 @@ use rashomon_checkers::Budget;
 use rashomon_checkers::custom::{self, CHECK, MODEL};
 use rashomon_core::{History, Verdict};
 use rashomon_live::command::{LineProtocol, Task, TaskError};
-use rashomon_system_file::{CommandTemplate, CustomWorkload, Program, secrets};
+use rashomon_system_file::{CommandTemplate, CustomWorkload, PlainPaths, Program, secrets};
 use rashomon_verdict::Commands;
 use rashomon_verdict::check::Limits;
 use rashomon_workloads::Workload;
@@ -36,15 +36,22 @@ pub struct CustomTest {
 
 impl CustomTest {
     /// The rules of the run in this folder, if its workload is custom.
-    pub fn new(program: &Program, workload: &str, run: &Path, executable: &Path) -> Option<CustomTest> {
+    pub fn new(
+        program: &Program,
+        workload: &str,
+        run: &Path,
+        plain: &PlainPaths,
+        executable: &Path,
+    ) -> Option<CustomTest> {
         let workload = program.custom_workloads.iter().find(|own| own.name == workload)?;
+        let run = &std::env::current_dir().unwrap_or_default().join(run);
         let task = |command: &Option<CommandTemplate>| {
-            command.as_ref().map(|command| Task::of_workload(program, command, run, executable))
+            command.as_ref().map(|command| Task::of_workload(program, command, run, plain, executable))
         };
         let check = task(&workload.check);
         let model = task(&workload.model);
         let generator = task(&workload.generator);
-        let history_file = std::env::current_dir().unwrap_or_default().join(run).join("history.jsonl");
+        let history_file = plain.of(run).join("history.jsonl");
         Some(CustomTest {
             workload: Arc::new(workload.clone()),
             check,

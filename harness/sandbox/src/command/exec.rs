@@ -11,6 +11,7 @@ use rustix::process::{Pid, PidfdFlags, pidfd_open};
 use rustix::thread::{ThreadNameSpaceType as Namespace, move_into_thread_name_spaces};
 
 use crate::line::{CommandLine, PROGRAM_VARIABLE};
+use crate::links::Links;
 
 const NAMESPACES: [(&str, Namespace); 6] = [
     ("user", Namespace::USER),
@@ -52,15 +53,16 @@ pub fn run(node: &Path, words: &[String]) -> io::Result<ExitStatus> {
     let program =
         environment.split('\0').find_map(|entry| entry.strip_prefix(PROGRAM_VARIABLE)?.strip_prefix('='));
     let here = CommandLine::new(Vec::new(), std::env::current_dir()?);
+    let run = config.ancestors().nth(3).ok_or_else(absent)?;
+    let links = Links::create([run.to_owned()], Path::new("/proc/self/exe"))?;
+    let data = links.paths.of(&config.with_file_name("data"));
     let (mut line, dir) = match program.map(serde_json::from_str::<CommandLine>).transpose()? {
         Some(program) if program.container.is_some() => (program, DIR.into()),
-        Some(CommandLine { path, env, .. }) => {
-            (CommandLine { path, env, ..here }, config.with_file_name("data"))
-        }
-        None => (here, config.with_file_name("data")),
+        Some(CommandLine { path, env, .. }) => (CommandLine { path, env, ..here }, data),
+        None => (here, data),
     };
-    let run = config.ancestors().nth(3).ok_or_else(absent)?;
-    let shared = if line.container.is_some() { SHARED.into() } else { Program::shared_folder(run) };
+    let shared =
+        if line.container.is_some() { SHARED.into() } else { Program::shared_folder(&links.paths.of(run)) };
     let [dir, shared] = [&dir, &shared].map(|path| path.to_string_lossy());
     let expand =
         |word: &String| word.replace("{ip}", &ip).replace("{dir}", &dir).replace("{shared}", &shared);

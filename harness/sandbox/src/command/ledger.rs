@@ -3,6 +3,7 @@
 //! Before such a fault starts, the command that heals it is written to the run's folder. That file is removed
 //! when the command has succeeded. So `rashomon heal` can heal the faults that a killed harness left active.
 
+use std::cmp::Reverse;
 use std::fs::{self, File};
 use std::io::{self, Write};
 use std::path::{Path, PathBuf};
@@ -10,10 +11,12 @@ use std::sync::atomic::AtomicBool;
 use std::time::Duration;
 
 use rashomon_adapters::secrets;
+use rashomon_system_file::PlainPaths;
 use serde::{Deserialize, Serialize};
 
 use super::task::{Processes, Task, TaskError};
 use crate::line::CommandLine;
+use crate::links::Links;
 
 const FOLDER: &str = "active-faults";
 const VERSION: u32 = 1;
@@ -25,6 +28,24 @@ struct Entry {
     /// The heal command, with placeholders instead of secrets.
     heal: CommandLine,
     timeout: Duration,
+    /// The folders to which the command may have plain paths. Those paths end with the harness.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    plain_paths: Vec<(PathBuf, PathBuf)>,
+}
+
+impl Entry {
+    /// Gives the command new plain paths, which are valid as long as the result.
+    fn renew_paths(&mut self, executable: &Path) -> io::Result<Links> {
+        let links = Links::create(self.plain_paths.iter().map(|(folder, _)| folder.clone()), executable)?;
+        // One path may be the beginning of another.
+        self.plain_paths.sort_by_key(|(_, old)| Reverse(old.as_os_str().len()));
+        let mut command = serde_json::to_string(&self.heal)?;
+        for (folder, old) in &self.plain_paths {
+            command = command.replace(&*old.to_string_lossy(), &links.paths.of(folder).to_string_lossy());
+        }
+        self.heal = serde_json::from_str(&command)?;
+        Ok(links)
+    }
 }
 
 fn strings(line: &mut CommandLine) -> impl Iterator<Item = &mut String> {
@@ -32,8 +53,20 @@ fn strings(line: &mut CommandLine) -> impl Iterator<Item = &mut String> {
 }
 
 /// Records a fault durably, and returns its file.
-pub fn record(run: &Path, name: &str, heal: &Task, timeout: Duration) -> io::Result<PathBuf> {
-    let mut entry = Entry { version: VERSION, place: heal.place.clone(), heal: heal.line.clone(), timeout };
+pub fn record(
+    run: &Path,
+    plain: &PlainPaths,
+    name: &str,
+    heal: &Task,
+    timeout: Duration,
+) -> io::Result<PathBuf> {
+    let mut entry = Entry {
+        version: VERSION,
+        place: heal.place.clone(),
+        heal: heal.line.clone(),
+        timeout,
+        plain_paths: plain.0.clone(),
+    };
     strings(&mut entry.heal).for_each(|text| *text = secrets::redact(text));
     let folder = run.join(FOLDER);
     let draft = run.join(".active-fault");
@@ -65,6 +98,7 @@ pub fn heal(path: &Path, executable: &Path) -> Result<String, TaskError> {
     if entry.version != VERSION {
         return Err(wrong(&format!("version {} is unknown; this is {VERSION}", entry.version)));
     }
+    let _links = entry.renew_paths(executable).map_err(|error| wrong(&error))?;
     let shown = rashomon_adapters::join_command(&entry.heal.words);
     for text in strings(&mut entry.heal) {
         *text = secrets::reveal(text).map_err(|reason| wrong(&reason))?;

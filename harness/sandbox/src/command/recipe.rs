@@ -6,7 +6,7 @@ use std::path::Path;
 use rashomon_adapters::{ClientProtocol, quoted, secrets};
 use rashomon_core::NodeId;
 use rashomon_core::TestCommand::{Load, Verify};
-use rashomon_system_file::{FileTemplate, IgnoredFiles, NodeContext, Program, example_addresses};
+use rashomon_system_file::{FileTemplate, IgnoredFiles, NodeContext, PlainPaths, Program, example_addresses};
 
 use crate::context::NodeCommands;
 use crate::line::CommandLine;
@@ -25,7 +25,8 @@ impl Recipe {
     /// The recipe for this many nodes, in a run whose folder is `run`.
     pub fn new(program: &Program, nodes: u16, run: &Path) -> Recipe {
         let addresses = example_addresses(nodes);
-        let context = |node| NodeContext { program, addresses: &addresses, run, node };
+        let context =
+            |node| NodeContext { program, addresses: &addresses, run, plain: PlainPaths::NONE, node };
         let contexts: Vec<_> = NodeId::first(nodes).into_iter().map(context).collect();
         let shell = |(when, line): (String, CommandLine)| {
             let word = |word: &String| quoted(&secrets::redact(word));

@@ -20,7 +20,7 @@ use rashomon_linux::{namespace, tree};
 use rashomon_process::logging::OrLog;
 use rashomon_process::stalls::Stopwatch;
 use rashomon_process::subprocess::Subprocess;
-use rashomon_system_file::{CommandTemplate, Program, describe};
+use rashomon_system_file::{CommandTemplate, PlainPaths, Program, describe};
 use rustix::event::{PollFd, PollFlags, Timespec, poll};
 use rustix::fs::{FallocateFlags, MemfdFlags, fallocate, memfd_create};
 use rustix::io::Errno;
@@ -324,11 +324,16 @@ impl Capture {
 }
 
 impl Task {
-    /// A command of a custom workload, in the run with this folder.
-    pub fn of_workload(program: &Program, command: &CommandTemplate, run: &Path, executable: &Path) -> Task {
-        let run = std::env::current_dir().unwrap_or_default().join(run);
-        let history = run.join("history.jsonl");
+    /// A command of a custom workload, in the run with this absolute folder.
+    pub fn of_workload(
+        program: &Program,
+        command: &CommandTemplate,
+        run: &Path,
+        plain: &PlainPaths,
+        executable: &Path,
+    ) -> Task {
+        let history = plain.of(run).join("history.jsonl");
         let words = command.words.iter().map(|word| word.expand(|_| history.to_string_lossy())).collect();
-        Task::new(CommandLine::in_run(program, &run, words), &command.place, executable)
+        Task::new(CommandLine::in_run(program, run, plain, words), &command.place, executable)
     }
 }

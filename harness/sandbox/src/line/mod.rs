@@ -8,7 +8,7 @@ use std::process::Command;
 
 use rashomon_linux::privileges;
 use rashomon_process::subprocess::Subprocess;
-use rashomon_system_file::{Program, local_command};
+use rashomon_system_file::{PlainPaths, Program, local_command};
 use serde::{Deserialize, Serialize};
 
 pub(crate) use entry::Entry;
@@ -56,18 +56,25 @@ impl CommandLine {
     }
 
     /// A command with the working directory and the `PATH` of a program. `run` is the folder of the run.
-    pub fn in_run(program: &Program, run: &Path, words: Vec<String>) -> CommandLine {
-        let line = CommandLine::new(program.words_in(run, words), program.folder_in(run));
-        CommandLine { path: program.path.clone(), ..line }
+    pub fn in_run(program: &Program, run: &Path, plain: &PlainPaths, words: Vec<String>) -> CommandLine {
+        let mut words = program.words_in(&plain.of(run), words);
+        let folder = program.folder_in(run);
+        // A script gets its own absolute path, as `$0`.
+        if let Some(name) = words.first_mut().filter(|name| name.contains('/') && plain.of(&folder) != folder)
+        {
+            *name = plain.join(&folder, name).display().to_string();
+        }
+        let path = program.path.iter().map(|folder| plain.of(folder)).collect();
+        CommandLine { path, ..CommandLine::new(words, folder) }
     }
 
     /// The same command in another working directory, which may be relative to the present one. Outside of a
     /// container, its program and the existing paths that begin with `./` or `../` keep their meaning. Any
     /// other such path is one that the program will create, such as its data.
-    pub(crate) fn moved_to(mut self, folder: &Path) -> CommandLine {
+    pub(crate) fn moved_to(mut self, folder: &Path, plain: &PlainPaths) -> CommandLine {
         if self.container.is_none() {
             let old = std::path::absolute(&self.folder).unwrap_or_else(|_| self.folder.clone());
-            let absolute = |path: &str| old.join(path).display().to_string();
+            let absolute = |path: &str| plain.join(&old, path).display().to_string();
             if let Some(program) = self.words.first_mut().filter(|program| program.contains('/')) {
                 *program = absolute(program);
             }

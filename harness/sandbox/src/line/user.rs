@@ -25,8 +25,11 @@ impl Account {
         let (uid, gid) = user.ids().ok().filter(|(uid, _)| geteuid().is_root() && *uid != 0)?;
         let is_closed =
             |path: &Path| path.metadata().is_ok_and(|file| file.uid() != uid && file.mode() & 0o001 == 0);
-        let paths = [dir.parent().unwrap_or(dir), folder].map(|path| path.canonicalize().unwrap_or_default());
-        let reads_all = paths.iter().flat_map(|path| path.ancestors()).any(is_closed);
+        let above = dir.parent().unwrap_or(dir);
+        let paths = [above, folder].map(|path| path.canonicalize().unwrap_or_default());
+        // The way to `dir` may lead through a link in a private folder.
+        let reads_all =
+            paths.iter().flat_map(|path| path.ancestors()).chain(above.ancestors()).any(is_closed);
         Some(Account { name: user.name.clone(), uid, gid, home: dir.to_owned(), reads_all })
     }
 

@@ -27,6 +27,8 @@ pub struct SupervisedProgram {
     pub command: CommandLine,
     /// The folder of `{dir}`, as the supervisor sees it.
     pub dir: PathBuf,
+    /// The value of `{dir}`, which is the path that the program gets for that folder.
+    pub named_dir: PathBuf,
     /// The mount point of the node's disk, which is `dir` or a parent of `dir`, and that of `{shared}`.
     pub disks: Vec<PathBuf>,
     /// Whether the program is a one-off job. Its node is ready when the program has exited with status 0.
@@ -68,6 +70,7 @@ impl SupervisedProgram {
             files: files.map(|file| file.render(context)).collect::<Result<_, _>>()?,
             command: context.start_command(command),
             dir: context.dir(),
+            named_dir: context.value("dir").into(),
             disks: vec![context.place().disk],
             runs_once: process.runs_once,
             syncs: false,

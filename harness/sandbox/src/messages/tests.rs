@@ -8,7 +8,7 @@ use proptest::prelude::*;
 use rashomon_adapters::ClientProtocol;
 use rashomon_core::NodeId;
 use rashomon_system_file::testing::{KV, SHOP, parse, read_from_disk, select};
-use rashomon_system_file::{Durable, NodeContext, Program, Selection};
+use rashomon_system_file::{Durable, NodeContext, PlainPaths, Program, Selection};
 
 use super::{Ready, SupervisedProgram};
 use crate::context::NodeCommands;
@@ -17,7 +17,13 @@ use crate::context::NodeCommands;
 fn supervised(program: &Program, node: u16, is_first: bool) -> SupervisedProgram {
     let addresses =
         (1..=program.nodes).map(|number| (NodeId(number), Ipv4Addr::new(127, 7, 9, number as u8))).collect();
-    let context = NodeContext { program, addresses: &addresses, run: Path::new("/run"), node: NodeId(node) };
+    let context = NodeContext {
+        program,
+        addresses: &addresses,
+        run: Path::new("/run"),
+        plain: PlainPaths::NONE,
+        node: NodeId(node),
+    };
     SupervisedProgram::new(context, is_first, is_first).unwrap()
 }
 
@@ -62,9 +68,15 @@ fn a_command_expresses_everything() {
         parse(&format!("{start}[client.command]\ncommand = \"sh client.sh {{ip}} {{all}}\"")).unwrap();
     let ClientProtocol::Command(command) = &program.client else { panic!("{program:?}") };
     let addresses = &[(NodeId(1), Ipv4Addr::new(127, 7, 9, 1))].into();
-    let words = NodeContext { program: &program, addresses, run: Path::new("/"), node: NodeId(1) }
-        .client_command(command)
-        .words;
+    let words = NodeContext {
+        program: &program,
+        addresses,
+        run: Path::new("/"),
+        plain: PlainPaths::NONE,
+        node: NodeId(1),
+    }
+    .client_command(command)
+    .words;
     assert_eq!(words, ["sh", "client.sh", "127.7.9.1", "n1=127.7.9.1:8000"]);
 }
 

@@ -33,7 +33,7 @@ use rashomon_linux::tree;
 use rashomon_process::config::NodeConfig;
 use rashomon_process::control::{Order, Report, report};
 use rashomon_process::subprocess::{SubprocessError, doing};
-use rashomon_system_file::{DIR, RenderedFile, describe};
+use rashomon_system_file::{RenderedFile, describe};
 use rustix::event::{PollFd, PollFlags, poll};
 use rustix::io::Errno;
 use rustix::mount::{UnmountFlags, unmount};
@@ -140,7 +140,8 @@ pub fn run(config: &Path) -> Result<Infallible, SubprocessError> {
     log!("{start}: {}", shown(&program.command));
     let mut command = logged(&program.command).map_err(doing("preparing its output"))?;
     if program.command.env.iter().all(|(name, _)| name != SDK_VARIABLE) {
-        command.env(SDK_VARIABLE, program.command.sdk_path(&output.with_file_name(""), config.incarnation));
+        let folder = program.named_dir.with_file_name("");
+        command.env(SDK_VARIABLE, program.command.sdk_path(&folder, config.incarnation));
     }
     if program.stdio.is_some() {
         command.stdin(Stdio::piped()).stdout(Stdio::piped());
@@ -206,9 +207,8 @@ impl SupervisedProgram {
         };
         for (place, init) in &self.init {
             let strings = init.words.iter().chain(init.env.iter().map(|(_, value)| value));
-            let dir = if init.container.is_some() { Path::new(DIR) } else { &self.dir };
             let is_named = |file: &&RenderedFile| {
-                strings.clone().any(|text| text.contains(&*dir.join(&file.path).to_string_lossy()))
+                strings.clone().any(|text| text.contains(&*self.named_dir.join(&file.path).to_string_lossy()))
             };
             self.files.iter().filter(is_named).try_for_each(write)?;
             log!("{place}: {}", shown(init));

@@ -5,6 +5,7 @@ use std::path::Path;
 use std::time::{Duration, Instant};
 
 use rashomon_checkers::formats::Format;
+use rashomon_live::links::Links;
 use rashomon_plan::ExternalProgram;
 use rashomon_plan::System;
 use rashomon_plan::registry::is_program;
@@ -24,8 +25,13 @@ pub(super) fn check(path: &Path, arguments: &CheckArguments) -> Result<Checked, 
     let folder = RunFolder::open(path).map_err(InputFailure::input)?;
     let system = system(&folder, arguments)?;
     let program = system.as_ref().and_then(|system| system.kind.program());
+    let executable = Path::new("/proc/self/exe");
+    let links = program
+        .filter(|_| arguments.run_commands)
+        .map(|program| Links::of_run(program, folder.path(), executable));
+    let links = links.transpose().map_err(InputFailure::input)?.unwrap_or_default();
     let commands = |folder: &RunFolder, workload: &str| -> Option<Box<dyn Commands>> {
-        Some(Box::new(CustomTest::new(program?, workload, folder.path(), Path::new("/proc/self/exe"))?))
+        Some(Box::new(CustomTest::new(program?, workload, folder.path(), &links.paths, executable)?))
     };
     let known = program.map(ExternalProgram::known_entries);
     let options = Options {

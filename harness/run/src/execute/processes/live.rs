@@ -9,6 +9,7 @@ use rashomon_core::erased::ProbeParser;
 use rashomon_core::{
     AnyProbe, DataLoss, DiskKind, FaultKind, Need, NodeId, ProbeKind, Roles, RunId, Validity, WorldError,
 };
+use rashomon_live::links::Links;
 use rashomon_live::logging::{self, OrLog};
 use rashomon_live::{Config, LiveWorld, PodLease, Traps};
 use rashomon_plan::{Nemesis, Plan, SystemKind};
@@ -54,10 +55,15 @@ pub(super) fn run(
     let folder = RunFolder::create_fresh(&settings.out, &plan.system.name)?;
     rashomon_system_file::secrets::keep_path(&settings.out.join(&plan.system.name));
     let _log = settings.host.is_real().then(|| start_log(&folder)).transpose()?;
-    let custom =
-        plan.system.kind.program().and_then(|program| {
-            CustomTest::new(program, &plan.workload, folder.path(), &settings.executable)
-        });
+    let links = match plan.system.kind.program().filter(|_| settings.host.is_real()) {
+        Some(program) => Links::of_run(program, folder.path(), &settings.executable).map_err(|error| {
+            RunError::Refused { reason: error.to_string(), folder: folder.path().to_owned() }
+        })?,
+        None => Links::default(),
+    };
+    let custom = plan.system.kind.program().and_then(|program| {
+        CustomTest::new(program, &plan.workload, folder.path(), &links.paths, &settings.executable)
+    });
     let mut subject = custom.map_or_else(|| Subject::of(plan, false), Subject::custom);
     let is_shell = shell.is_some();
     // In a shell, the user chooses the keys.
@@ -107,6 +113,7 @@ pub(super) fn run(
                 bugs: plan.bugs.clone(),
                 options: plan.options.clone(),
                 program: program.cloned(),
+                plain_paths: links.paths.clone(),
                 disk,
                 traps: if program.is_some() { traps(plan, &kinds, disk) } else { Traps::ALL },
                 kinds: kinds.iter().copied().collect(),
