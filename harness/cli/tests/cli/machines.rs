@@ -7,10 +7,10 @@ use tempfile::TempDir;
 
 use crate::support::{machine, run};
 
-/// A client that needs no node: it keeps each register in a file.
+/// A client that needs no node: it keeps each register in a file, above the folder of its node.
 const CLIENT: &str = r#"field() { rest=${line#*\"$1\":}; echo "${rest%%[,\}]*}"; }
 while read -r line; do
-    file=key$(field key)
+    file=${1%/*/*}/key$(field key)
     case $line in
         *'"write"'*) field value >"$file"; reply='"write_ok"' ;;
         *) reply='"read_ok","value":'$(cat "$file" || echo null) ;;
@@ -23,7 +23,7 @@ const TEST: &str = "test files.toml --time-limit 1s --rate 100 --concurrency 1";
 fn system(role: &str) -> TempDir {
     let folder = tempfile::tempdir().unwrap();
     let file = format!(
-        "name = 'files'\nworkloads = ['read-write']\n[client.command]\ncommand = 'sh client.sh'\ntimeout = '20s'\n\
+        "name = 'files'\nworkloads = ['read-write']\n[client.command]\ncommand = 'sh client.sh {{dir}}'\ntimeout = '20s'\n\
          [roles.node]\n{role}"
     );
     write(folder.path().join("files.toml"), file).unwrap();
