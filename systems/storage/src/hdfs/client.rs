@@ -39,12 +39,21 @@ impl Client {
     fn append(&mut self, ticket: Ticket, file: &str, value: i64, cx: &mut Cx<'_>) {
         if self.writer(|writer| writer.writes(file)).is_none() {
             if self.writers.len() == cx.limit(MAX_WRITERS, 4) {
+                self.make_room(cx);
                 return cx.refuse(ticket, RpcError::unavailable("too many files are open", None));
             }
             self.writers.push(Writer::open(self.config, file.to_owned(), cx));
         }
         if let Some(writer) = self.writer(|writer| writer.writes(file)) {
             writer.append(ticket, value, cx);
+        }
+    }
+
+    /// Closes the idle file that was opened first, so that a refused append can succeed when it is repeated.
+    /// Otherwise files that get an append now and then would keep all others out.
+    fn make_room(&mut self, cx: &mut Cx<'_>) {
+        if let Some(writer) = self.writer(Writer::is_idle) {
+            writer.close(None, cx);
         }
     }
 

@@ -114,6 +114,11 @@ impl Writer {
         (self.target.block, self.stamp) == (block, stamp)
     }
 
+    /// Whether the file is open, and all of its values are acknowledged.
+    pub(super) fn is_idle(&self) -> bool {
+        matches!(self.phase, Phase::Writing) && self.queue.is_empty()
+    }
+
     pub(super) fn is_over(&self) -> bool {
         matches!(self.phase, Phase::Over)
     }
@@ -281,7 +286,7 @@ impl Writer {
     /// Repeats the message of this phase. After some time, begins a new pipeline without the DataNodes that
     /// do not answer.
     pub(super) fn on_timer(&mut self, cx: &mut Cx<'_>) {
-        if matches!(self.phase, Phase::Writing) && self.queue.is_empty() {
+        if self.is_idle() {
             return;
         }
         self.tries += 1;
