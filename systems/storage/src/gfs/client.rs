@@ -243,8 +243,8 @@ impl Client {
         self.finish(attempt.op, reply, cx);
     }
 
-    /// Handles a refusal: either the record does not fit into the chunk, or the cached location is out of
-    /// date.
+    /// Handles a refusal: the record does not fit into the chunk, the cached location is out of date, or too
+    /// many mutations wait at the master.
     fn on_refused(&mut self, attempt: Attempt, is_full: bool, cx: &mut Cx<'_>) {
         let Some(operation) = self.operation(attempt) else { return };
         match &mut operation.task {
@@ -260,6 +260,10 @@ impl Client {
                 operation.refusals += 1;
                 if operation.refusals <= MAX_REFUSALS {
                     operation.tries = 0;
+                }
+                if !operation.has_location() {
+                    // The master is about to grant a lease, which takes less than a timeout.
+                    return cx.set_timer(Timer::Retry(attempt.op), self.config.retry / 5);
                 }
                 let file = operation.file.clone();
                 self.forget(&file);

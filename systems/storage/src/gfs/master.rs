@@ -21,7 +21,8 @@ use crate::servers::Journal;
 
 /// How often the master asks a replica to confirm a version before it goes on without it.
 const ASKED_FOR_VERSION: u32 = 4;
-/// Maximum number of clients that wait for a lease of one chunk.
+/// Maximum number of mutations that wait for a lease of one chunk. Others are refused, since their clients
+/// would otherwise wait for a timeout without any fault.
 const MAX_WAITING: usize = 64;
 /// Maximum number of chunks whose repair begins at a time (4.3).
 const REPAIRED_AT_ONCE: usize = 16;
@@ -172,6 +173,8 @@ impl Master {
             let waiting = &mut self.chunk(handle).waiting;
             if waiting.len() < cx.limit(MAX_WAITING, 2) {
                 waiting.push((client, attempt, index as u32));
+            } else {
+                cx.send(client, Message::Refused { attempt, is_full: false });
             }
             self.answer_waiting(handle, cx);
             return self.raise_version(handle, cx);

@@ -146,8 +146,8 @@ pub enum Message {
     Failed { chunk: Handle, version: Version, serial: u64 },
     /// Primary to client: every replica has written the data here.
     Written { attempt: Attempt, at: u32 },
-    /// Chunkserver to client: the attempt failed. `is_full` means that the record does not fit into the
-    /// chunk.
+    /// Chunkserver or master to client: the attempt failed. `is_full` means that the record does not fit into
+    /// the chunk.
     Refused { attempt: Attempt, is_full: bool },
 
     /// Client to chunkserver: read the chunk, in this version or a later one.
