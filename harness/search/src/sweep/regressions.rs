@@ -1,4 +1,5 @@
 //! Runs that once failed: each plan or schedule in a folder `regressions` of a system must be valid.
+//! `.ci/run sweeps` runs those in `regressions/long`, which need an optimised build.
 
 use std::fs;
 use std::path::{Path, PathBuf};
