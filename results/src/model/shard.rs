@@ -54,7 +54,7 @@ impl Shard {
 
     /// Number of positions in `0..items` that belong to this shard.
     pub fn count(self, items: u64) -> u64 {
-        (items + self.of - self.index) / self.of
+        items.saturating_sub(self.index - 1).div_ceil(self.of)
     }
 }
 
@@ -135,6 +135,10 @@ mod tests {
                 assert_eq!(shard(index).count(items), shard(index).positions(items).count() as u64);
             }
         }
+        assert_eq!(
+            [Shard::WHOLE, Shard { index: 2, of: 2 }].map(|one| one.count(u64::MAX)),
+            [u64::MAX, u64::MAX / 2]
+        );
         for wrong in ["0/4", "5/4", "1", "1/0", "a/b", "/"] {
             assert!(wrong.parse::<Shard>().unwrap_err().0.contains("is not a shard such as 2/4"), "{wrong}");
         }
