@@ -64,6 +64,8 @@ pub(super) struct ChordNode {
     /// The member through which the last transfer found an owner. A node that has left the ring asks this
     /// member again, since most other nodes may have left too.
     pub(super) transfer_contact: Option<NodeId>,
+    /// How many sets of the last transfer their owner has not confirmed.
+    pub(super) unconfirmed: usize,
     /// The position up to which it has checked the owners of its copies.
     pub(super) last_checked: Position,
     /// The number of records since the last checkpoint.
@@ -101,6 +103,7 @@ impl ChordNode {
             sets,
             last_transfer: String::new(),
             transfer_contact: None,
+            unconfirmed: 0,
             last_checked: Position(0),
             logged,
             recent,

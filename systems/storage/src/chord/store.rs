@@ -174,7 +174,9 @@ impl ChordNode {
             return;
         }
         let pending = self.sets.iter_mut().filter(|(_, set)| set.is_pending() && set.is_in(first, owner));
+        self.unconfirmed = 0;
         for (key, set) in pending.take(cx.limit(MAX_SETS, 4)) {
+            self.unconfirmed += 1;
             let transfer = Some(*set.transfer.get_or_insert_with(|| {
                 let transfer: u32 = cx.rng().random();
                 info!("handing over key {key:?} to its owner {owner}");
@@ -231,6 +233,7 @@ impl ChordNode {
         cx: &mut Cx<'_>,
     ) {
         let Some(set) = self.sets.get_mut(key) else { return };
+        let was_pending = set.is_pending();
         match transfer {
             None => drop(set.replicas.insert(from, count)),
             Some(_) if transfer == set.transfer && count >= set.transferred => {
@@ -240,6 +243,18 @@ impl ChordNode {
         }
         let is_pending = set.is_pending();
         cx.probe(Probe::Confirmed { by: from, key: key.to_owned(), count, transfer, is_pending });
+        if was_pending && !is_pending {
+            self.continue_leaving(cx);
+        }
+    }
+
+    /// A node that leaves sends its next sets as soon as the last ones are confirmed. With one transfer for
+    /// each round of stabilization, a few hundred keys would take many seconds.
+    fn continue_leaving(&mut self, cx: &mut Cx<'_>) {
+        self.unconfirmed = self.unconfirmed.saturating_sub(1);
+        if self.unconfirmed == 0 && self.ring.is_none() && self.sets.values().any(Set::is_pending) {
+            self.maintain_keys(cx);
+        }
     }
 
     pub(super) fn describe_set(&self, key: &str) -> Option<String> {
