@@ -33,6 +33,7 @@ pub fn main_with(extensions: Extensions) -> ExitCode {
         return std::panic::catch_unwind(run).unwrap_or(Exit::Harness).into();
     }
     rashomon_run::before_stuck_exit(ending::finish_stuck);
+    rashomon_system_file::tool::set_supervisor(Subprocess::Tool.arguments());
     rashomon_results::store::set_redactor(rashomon_system_file::secrets::redact_file);
     if let Err(error) = rashomon_plan::registry::extend(with_builtin(extensions)) {
         return fail(Exit::Usage, &error).into();

@@ -9,6 +9,7 @@ pub mod privileges;
 pub mod inheritance;
 mod fork;
 
+pub mod signals;
 pub mod tree;
 pub mod usage;
 

@@ -60,6 +60,11 @@ pub fn peak_memory(pid: i32) -> Option<u64> {
     Some(Status::from_file(format!("/proc/{pid}/status")).ok()?.vmhwm? * 1024)
 }
 
+/// The resident memory of a process in bytes, without its program and other files.
+pub fn heap(pid: i32) -> Option<u64> {
+    Some(Status::from_file(format!("/proc/{pid}/status")).ok()?.rssanon? * 1024)
+}
+
 /// What the scheduler has counted for a thread since its start.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct ThreadTimes {

@@ -80,9 +80,11 @@ impl Checks {
     /// Begins the health check of a ready node, unless its last check or the pause after it still lasts.
     /// Returns false if the node has no check.
     pub(crate) fn check_health(&mut self, node: &Node, backends: &Backends) -> bool {
-        let Some(condition) = node.context().and_then(health_condition) else { return false };
+        if node.context().and_then(health_condition).is_none() {
+            return false;
+        }
         if self.health.get_mut(&node.id).is_none_or(|job| job.result().is_some())
-            && let Some(check) = check(node, backends, &condition)
+            && let Some(check) = health_check(node, backends)
         {
             let (id, clock, notices) = (node.id, self.clock, self.notices.clone());
             let job = Job::start(&node.machine, move |cancelled| {
@@ -156,13 +158,31 @@ fn report_changes(check: &Check, cancelled: &AtomicBool, report: impl Fn(bool)) 
 
 /// The check of a condition at a node. `None` for a line in the log, which needs no polling.
 pub(crate) fn check(node: &Node, backends: &Backends, condition: &NodeCondition) -> Option<Check> {
+    check_within(node, backends, condition, CHECK_TIMEOUT)
+}
+
+/// The check of [`health_condition`]. That of a container gets at least the time that Docker would give it.
+fn health_check(node: &Node, backends: &Backends) -> Option<Check> {
+    let context = node.context()?;
+    let container = context.container().filter(|_| context.role().ready.is_none());
+    let timeout = container.map_or(CHECK_TIMEOUT, |container| container.health_timeout().max(CHECK_TIMEOUT));
+    check_within(node, backends, &health_condition(context)?, timeout)
+}
+
+/// Like [`check`], with the timeout for a command.
+fn check_within(
+    node: &Node,
+    backends: &Backends,
+    condition: &NodeCondition,
+    timeout: Duration,
+) -> Option<Check> {
     let context = node.context()?;
     let (url, tls) = match condition {
         NodeCondition::Log(_) => return None,
         NodeCondition::Command(command) => {
             let task = backends.task(node, command);
             return Some(Box::new(move |cancelled| {
-                task.run(CHECK_TIMEOUT, cancelled).map(drop).map_err(|error| error.to_string().into())
+                task.run(timeout, cancelled).map(drop).map_err(|error| error.to_string().into())
             }));
         }
         NodeCondition::Tcp(url) => (context.expand(url), None),
@@ -185,7 +205,7 @@ fn container_check(node: &Node, backends: &Backends) -> Option<Check> {
     if context.container().is_none() || context.process()?.runs_once {
         return None;
     }
-    let health = health_condition(context).and_then(|condition| check(node, backends, &condition));
+    let health = health_check(node, backends);
     let needs_port = context.is_awaited();
     let start = Stopwatch::start();
     let healthy_since = OnceCell::new();

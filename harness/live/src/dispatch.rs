@@ -9,6 +9,7 @@ pub fn run_subprocess(subprocess: &Subprocess) -> Result<(), SubprocessError> {
     match subprocess {
         Subprocess::Supervisor(config) => match supervisor::run(config)? {},
         Subprocess::Pipes(config) => match supervisor::run_piped(config.as_deref())? {},
+        Subprocess::Tool => match supervisor::run_tool()? {},
         Subprocess::Disk(folder) => disk::serve(folder)?,
         Subprocess::Redactor => redactor::run()?,
         Subprocess::Links(parent) => links::keep_folder(parent)?,

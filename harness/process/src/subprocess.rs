@@ -19,6 +19,8 @@ pub enum Subprocess {
     /// Runs a command that inherits its standard streams, and ends it when the harness ends. Without a file,
     /// the configuration is in the environment.
     Pipes(Option<PathBuf>),
+    /// Like `Pipes`, for a tool that the harness calls, such as Docker. The other arguments describe it.
+    Tool,
     /// Serves the FUSE disk for this folder.
     Disk(PathBuf),
     /// Removes the secrets from the files of nodes if the harness is killed.
@@ -46,6 +48,7 @@ impl Subprocess {
         let (name, path) = match self {
             Subprocess::Supervisor(config) => ("supervisor", Some(config)),
             Subprocess::Pipes(config) => ("pipes", config),
+            Subprocess::Tool => ("tool", None),
             Subprocess::Disk(folder) => ("disk", Some(folder)),
             Subprocess::Redactor => ("redactor", None),
             Subprocess::Links(parent) => ("links", Some(parent)),
@@ -62,6 +65,7 @@ impl Subprocess {
         Some(match (arguments.next()?.to_str()?, arguments.next().map(PathBuf::from)) {
             ("supervisor", Some(config)) => Subprocess::Supervisor(config),
             ("pipes", config) => Subprocess::Pipes(config),
+            ("tool", _) => Subprocess::Tool,
             ("disk", Some(folder)) => Subprocess::Disk(folder),
             ("redactor", None) => Subprocess::Redactor,
             ("links", Some(parent)) => Subprocess::Links(parent),
@@ -109,6 +113,7 @@ mod tests {
             Supervisor(path()),
             Pipes(Some(path())),
             Pipes(None),
+            Subprocess::Tool,
             Disk(path()),
             Redactor,
             Subprocess::Links(path()),

@@ -1,12 +1,13 @@
 //! Runs `kubectl`, which knows the user's context and every way to log in to a cluster.
 
-use std::io::{self, ErrorKind, Write};
+use std::io::{self, Write};
 use std::os::unix::process::CommandExt;
 use std::process::{Command, Stdio};
 use std::sync::mpsc;
 use std::thread;
 use std::time::Duration;
 
+use rashomon_system_file::tool::{Background, CANNOT_RUN, supervised};
 use rustix::process::{Pid, Signal, kill_process_group};
 use serde_json::Value;
 
@@ -29,18 +30,13 @@ pub enum Error {
 
 impl From<io::Error> for Error {
     fn from(error: io::Error) -> Error {
-        match error.kind() {
-            ErrorKind::NotFound => Error::Missing,
-            _ => Error::Failed(format!("kubectl: {error}")),
-        }
+        Error::Failed(format!("kubectl: {error}"))
     }
 }
 
 /// The command `kubectl` with these arguments.
 pub fn command(arguments: &[&str]) -> Command {
-    let mut command = Command::new("kubectl");
-    command.args(arguments);
-    command
+    supervised(Command::new("kubectl").args(arguments), Background::Stays)
 }
 
 /// Runs `kubectl` with this standard input, and returns its standard output. Ctrl-C does not reach it.
@@ -61,6 +57,9 @@ pub fn run(arguments: &[&str], input: Option<&str>) -> Result<String, Error> {
     })??;
     if output.status.success() {
         return Ok(String::from_utf8_lossy(&output.stdout).into_owned());
+    }
+    if output.status.code() == Some(CANNOT_RUN) {
+        return Err(Error::Missing);
     }
     let message = if output.stderr.is_empty() { output.stdout } else { output.stderr };
     Err(Error::Failed(without_log(&String::from_utf8_lossy(&message))))

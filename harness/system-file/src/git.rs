@@ -7,6 +7,8 @@ use std::os::unix::ffi::OsStrExt;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
+use crate::tool::{Background, supervised};
+
 /// Decides which files of a project may be published. It calls git once for each repository.
 #[derive(Debug)]
 pub struct IgnoredFiles {
@@ -79,7 +81,8 @@ pub(crate) fn ignored_by_git(folder: &Path) -> Option<BTreeSet<PathBuf>> {
     let Some(root) = folder.ancestors().find(|path| is_repository(path)) else {
         return Some(BTreeSet::new());
     };
-    let output = Command::new("git")
+    let mut git = Command::new("git");
+    git
         // Under `sudo`, the repository belongs to another user, so git needs a flag to trust it. `fsmonitor`
         // is turned off so that the repository's configuration cannot start a program.
         .args(["-c", "safe.directory=*", "-c", "core.fsmonitor=false"])
@@ -90,9 +93,8 @@ pub(crate) fn ignored_by_git(folder: &Path) -> Option<BTreeSet<PathBuf>> {
         .env_remove("GIT_COMMON_DIR")
         .env_remove("GIT_INDEX_FILE")
         .env("LC_ALL", "C")
-        .current_dir(root)
-        .output()
-        .ok()?;
+        .current_dir(root);
+    let output = supervised(&git, Background::Ends).output().ok()?;
     // If git cannot read an ignore file, it only prints a warning, and its list is incomplete.
     if !output.status.success() || String::from_utf8_lossy(&output.stderr).contains("unable to access") {
         return None;

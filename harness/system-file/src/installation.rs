@@ -6,6 +6,9 @@ use std::process::{Command, Stdio};
 use std::sync::OnceLock;
 
 use rashomon_adapters::fields::{Field, ProgramError};
+use rashomon_linux::tree;
+
+use crate::tool::{Background, supervised};
 
 /// Maximum length of a version string in bytes.
 const MAX_VERSION: u64 = 200;
@@ -46,7 +49,7 @@ impl Installation {
                 (Some(missing), _) => Err(missing.clone()),
                 (None, None) => Ok(None),
                 (None, Some((command, unanswered))) => {
-                    first_line(expand(command)).map(Some).ok_or_else(|| unanswered.clone())
+                    first_line(&expand(command)).map(Some).ok_or_else(|| unanswered.clone())
                 }
             };
             result.map_err(|error| match &self.install {
@@ -74,7 +77,8 @@ pub fn local_command(words: &[String], folder: &Path, path: &[PathBuf]) -> Comma
 }
 
 /// The first line that a command prints, unless it is empty.
-fn first_line(mut command: Command) -> Option<String> {
+fn first_line(command: &Command) -> Option<String> {
+    let mut command = supervised(command, Background::Ends);
     command.stdin(Stdio::null()).stdout(Stdio::piped()).stderr(Stdio::null());
     let mut child = command.spawn().ok()?;
     let mut line = Vec::new();
@@ -83,8 +87,7 @@ fn first_line(mut command: Command) -> Option<String> {
         .take()
         .map(|output| BufReader::new(output.take(MAX_VERSION)).read_until(b'\n', &mut line));
     // The rest of its output does not matter.
-    let _ = child.kill();
-    let _ = child.wait();
+    let _ = tree::kill_with_supervisor(&mut child);
     read?.ok()?;
     let line = rashomon_adapters::secrets::redact(String::from_utf8_lossy(&line).trim());
     (!line.is_empty()).then_some(line)

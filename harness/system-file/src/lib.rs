@@ -25,6 +25,7 @@ mod plain_paths;
 mod templates;
 
 mod exit;
+pub mod tool;
 pub mod testing;
 
 pub use compose::{Project, Service};

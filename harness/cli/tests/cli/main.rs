@@ -39,6 +39,7 @@ mod shell;
 mod stored;
 mod suites;
 mod system_files;
+mod tools;
 mod trace;
 mod trials;
 mod values;

@@ -23,6 +23,7 @@ case "$*" in
     export*) cat image.tar ;;
     "compose version"*) echo 2.0.0 ;;
     "compose --file - "*) echo '{"services": {"all": {"environment": {"TOKEN": "top-secret"}}}}' ;;
+    compose*--no-interpolate) [ ! -e has-variable-include ] && cat project.json ;;
     compose*config*) cat project.json ;;
     *) echo "no such image" >&2 && exit 1 ;;
 esac"#;
@@ -249,6 +250,32 @@ pub(crate) fn an_override_file_has_secrets_and_ordinary_values() {
     outcome.ended.exits(0);
     let log = log(&folder, "n1");
     assert!(log.contains("error {env.PAYMENT_KEY} ada:{env.URL.password}@db"), "{log}");
+}
+
+pub(crate) fn a_project_whose_includes_have_variables_keeps_its_secrets() {
+    let folder = folder("compose = 'compose.yaml'");
+    let script = "echo top-secret; exec test-store correct n1 0.0.0.0 /volume 0.0.0.0";
+    project(&folder, &json!({"app": {"image": "store", "entrypoint": ["sh", "-c", script]}}));
+    for name in ["has-variable-include", ".env"] {
+        fs::write(folder.path().join(name), "").unwrap();
+    }
+    let mut test = with_engine(&folder, "test store.toml --nemesis none --time-limit 1s");
+    store::run(test.env("TOKEN", "top-secret")).ended.exits(0);
+    let log = log(&folder, "n1");
+    assert!(log.contains("{env.TOKEN}") && !log.contains("top-secret"), "{log}");
+}
+
+pub(crate) fn a_service_removes_a_variable_of_its_image_and_stops_at_a_real_time_signal() {
+    let folder = folder("compose = 'compose.yaml'\nroles.app.stop-timeout = '10s'");
+    let script = "echo it is $${BEHAVIOUR-unset}; exec test-store correct n1 0.0.0.0 /volume 0.0.0.0";
+    let app = json!({
+        "image": "store", "environment": {"BEHAVIOUR": null}, "stop_signal": "SIGRTMIN+3",
+        "entrypoint": ["sh", "-c", script],
+    });
+    project(&folder, &json!({"app": app}));
+    test(&folder, &[json!({"at": "500ms", "do": {"fault": "stop"}, "for": "500ms"})]).ended.exits(0);
+    let log = log(&folder, "n1");
+    assert!(log.contains("it is unset") && log.contains("ended by signal 37"), "{log}");
 }
 
 pub(crate) fn a_volume_is_on_a_disk_unless_two_servers_share_it() {

@@ -45,6 +45,8 @@ fn main() -> ExitCode {
         images::a_node_has_names_and_changes_nothing_of_the_machine,
         images::the_test_waits_until_a_service_listens_unless_it_never_does,
         images::an_override_file_has_secrets_and_ordinary_values,
+        images::a_project_whose_includes_have_variables_keeps_its_secrets,
+        images::a_service_removes_a_variable_of_its_image_and_stops_at_a_real_time_signal,
         images::the_user_decides_whether_a_service_that_succeeds_is_a_job,
         images::a_compose_file_alone_has_the_test_that_new_writes,
         images::compose_files_of_any_name_are_merged_and_a_service_that_cannot_run_is_left_out,

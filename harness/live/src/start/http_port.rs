@@ -20,6 +20,8 @@ use super::progress::{Progress, describe_start_timeout};
 const GRACE_PERIOD: Duration = Duration::from_secs(10);
 /// The status with which many TLS ports answer plain HTTP.
 const BAD_REQUEST: u16 = 400;
+/// Maximum number of ports that an error lists. A service may expose a range of thousands.
+const MAX_EXPLAINED: usize = 20;
 
 /// For each port that was probed, the HTTP status of its reply or the reason why there was no reply.
 type Replies = BTreeMap<u16, JobResult<u16>>;
@@ -101,7 +103,7 @@ impl HttpPortSearch {
 
     fn explain(&self, limit: &str) -> String {
         let mut lines = vec![format!("answered HTTP on no port within {limit}")];
-        lines.extend(self.ports.iter().map(|port| match self.replies.get(port) {
+        lines.extend(self.ports.iter().take(MAX_EXPLAINED).map(|port| match self.replies.get(port) {
             Some(Err(reason)) => format!("port {port}: {reason}"),
             Some(Ok(_)) | None => format!("port {port}: not open to other machines"),
         }));

@@ -39,6 +39,7 @@ pub fn command(
     let of_image = container.image.config.env.iter().flatten().filter_map(|entry| entry.split_once('='));
     let inherited =
         defaults.into_iter().chain(of_image).map(|(name, value)| (name.to_owned(), value.to_owned()));
+    let inherited = inherited.filter(|(name, _)| !container.options.unset_variables.contains(name));
     let dropped = container.options.dropped_capabilities.unwrap_or(CapabilitySet::empty());
     let entry = Entry {
         root,

@@ -18,6 +18,7 @@ use rashomon_linux::below::{open_below, open_folder, walk};
 use rashomon_linux::block::{self, LOOP_CONTROL};
 use rashomon_linux::namespace::own_mounts;
 use rashomon_process::logging::OrLog;
+use rashomon_system_file::tool::{Background, supervised};
 use rustix::fs::{FallocateFlags, fallocate};
 use rustix::io::Errno;
 use rustix::mount::{MountFlags, mount};
@@ -85,7 +86,9 @@ impl Ext4 {
         let (device, path) = block::attach(&image)?;
         // `mount` disables the lazy initialisation of the rest of the file system, which would only keep the
         // host's disk busy.
-        let output = mkfs().args(["-q", "-F", "-m", "0", "-E", "nodiscard"]).arg(&path).output()?;
+        let mut mkfs = mkfs();
+        mkfs.args(["-q", "-F", "-m", "0", "-E", "nodiscard"]).arg(&path);
+        let output = supervised(&mkfs, Background::Ends).output()?;
         if !output.status.success() {
             let reason = String::from_utf8_lossy(&output.stderr);
             return Err(io::Error::other(format!("mkfs.ext4: {}", reason.trim_end())));

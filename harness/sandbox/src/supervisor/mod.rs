@@ -22,24 +22,25 @@ mod preempt;
 use std::convert::Infallible;
 use std::io::{self, BufRead};
 use std::os::fd::{AsFd, OwnedFd};
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::mpsc::channel;
 use std::time::Duration;
 
 use rashomon_core::Seed;
-use rashomon_linux::tree;
+use rashomon_linux::{signals, tree};
 use rashomon_process::config::NodeConfig;
 use rashomon_process::control::{Order, Report, report};
-use rashomon_process::subprocess::{SubprocessError, doing};
+use rashomon_process::subprocess::{Subprocess, SubprocessError, doing};
+use rashomon_system_file::tool::{Background, CANNOT_RUN, Tool};
 use rashomon_system_file::{RenderedFile, describe};
 use rustix::event::{PollFd, PollFlags, poll};
 use rustix::io::Errno;
 use rustix::mount::{UnmountFlags, unmount};
 use rustix::process::{
-    Pid, PidfdFlags, Signal, WaitOptions, WaitStatus, getpid, getppid, kill_process, pidfd_open,
-    set_child_subreaper, set_parent_process_death_signal, wait, waitpid,
+    Pid, PidfdFlags, Signal, WaitId, WaitIdOptions, WaitOptions, WaitStatus, getpid, getppid, kill_process,
+    pidfd_open, set_child_subreaper, set_parent_process_death_signal, setpgid, wait, waitid,
 };
 
 use crate::line::{CommandLine, Entry, PROGRAM_VARIABLE, SDK_VARIABLE};
@@ -68,14 +69,34 @@ pub fn run_piped(config: Option<&Path>) -> Result<Infallible, SubprocessError> {
     };
     let PipedProgram { parent, command, detaches, disks } =
         serde_json::from_slice(&text).map_err(|error| SubprocessError::Config(error.to_string()))?;
+    supervise(parent, command.command(), detaches, disks)
+}
+
+/// Like [`run_piped`], for the tool that the arguments of this process describe.
+pub fn run_tool() -> Result<Infallible, SubprocessError> {
+    let tool = Tool::parse(std::env::args_os().skip(1 + Subprocess::Tool.arguments().len()));
+    let Tool { parent, background, command } =
+        tool.ok_or_else(|| SubprocessError::Config("the arguments describe no tool".to_owned()))?;
+    supervise(parent, command, background == Background::Stays, Vec::new())
+}
+
+/// Runs a program until it or the harness ends. [`PipedProgram`] describes the arguments.
+fn supervise(
+    parent: i32,
+    mut program: Command,
+    detaches: bool,
+    disks: Vec<PathBuf>,
+) -> Result<Infallible, SubprocessError> {
     let harness = if parent == 0 { None } else { Some(open_parent(parent)?) };
     set_child_subreaper(Some(getpid())).map_err(|error| doing("becoming a child subreaper")(error.into()))?;
-    let mut program = command.command();
     let traps = Traps { syncs: !disks.is_empty(), clocks: false };
     let filter = Filter::new(traps, FuseDisks { roots: disks, has_layers: false });
     // The filter's events are ignored. If the filter breaks, the command notices that because its syncs fail.
     let child = filter.spawn(&mut program, Seed(0), drop);
     let child = Pid::from_child(&started(child, &program));
+    // A tool may be in the harness's process group, where it can ask for a password at the terminal. The
+    // supervisor leaves that group, since it must survive a signal to the group that the tool ignores.
+    setpgid(None, None).map_err(|error| doing("leaving the process group")(error.into()))?;
     // In its own PID namespace, the supervisor cannot see the harness, and need not watch it. The kernel
     // kills the supervisor when the harness ends, and with it all processes in the namespace.
     if let Some(harness) = harness {
@@ -85,8 +106,13 @@ pub fn run_piped(config: Option<&Path>) -> Result<Infallible, SubprocessError> {
             end_tree()
         })?;
     }
-    if detaches && let Ok(Some((_, status))) = waitpid(Some(child), WaitOptions::empty()) {
-        end_like(status);
+    // A program that ends because of a signal has not detached its children, so `watch` must end them too.
+    // Many programs report that as status 128 + N.
+    if detaches
+        && let Ok(Some(exit)) = waitid(WaitId::Pid(child), WaitIdOptions::EXITED | WaitIdOptions::NOWAIT)
+        && let Some(status @ ..128) = exit.exit_status()
+    {
+        std::process::exit(status);
     }
     end_like(watch(child))
 }
@@ -185,7 +211,7 @@ pub fn run(config: &Path) -> Result<Infallible, SubprocessError> {
         if let Order::Signal { signal, .. } = order {
             exit_if_completed();
             // The program may have ended by itself.
-            let _ = Signal::from_named_raw(signal).map(|signal| kill_process(child, signal));
+            let _ = signals::of_number(signal).map(|signal| kill_process(child, signal));
         }
         report(&machine.carry_out(order));
     }
@@ -258,7 +284,7 @@ fn logged(line: &CommandLine) -> io::Result<Command> {
 fn started<T>(result: io::Result<T>, command: &Command) -> T {
     result.unwrap_or_else(|error| {
         log!("`{}` cannot be run: {error}", command.get_program().display());
-        std::process::exit(127);
+        std::process::exit(CANNOT_RUN);
     })
 }
 
@@ -329,7 +355,7 @@ fn watch(program: Pid) -> WaitStatus {
 
 /// Exits with the program's status or signal.
 fn end_like(status: WaitStatus) -> ! {
-    if let Some(signal) = status.terminating_signal().and_then(Signal::from_named_raw) {
+    if let Some(signal) = status.terminating_signal().and_then(signals::of_number) {
         // Send the signal several times. Rust's standard library catches the first SIGSEGV or SIGBUS, and
         // only then restores the default action.
         for _ in 0..10 {

@@ -87,7 +87,7 @@ pub(super) struct ServiceConfig {
     pub(super) deploy: Deploy,
     pub(super) domainname: Option<String>,
     pub(super) entrypoint: Option<Vec<String>>,
-    /// A variable without a value is not set in the container.
+    /// A variable without a value is not set in the container, even if the image has it.
     pub(super) environment: BTreeMap<String, Option<String>>,
     pub(super) expose: Vec<Scalar>,
     pub(super) extra_hosts: Option<ExtraHosts>,
@@ -170,6 +170,7 @@ pub(super) struct HealthCheckConfig {
     pub(super) test: Vec<String>,
     pub(super) disable: bool,
     pub(super) interval: Option<String>,
+    pub(super) timeout: Option<String>,
     pub(super) start_period: Option<String>,
     pub(super) retries: Number,
     #[serde(flatten)]

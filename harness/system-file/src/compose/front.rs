@@ -100,12 +100,9 @@ impl Service {
 impl Options {
     /// The declared ports and `others`, sorted by how likely they are to serve users over HTTP.
     pub fn http_candidates(&self, others: impl Iterator<Item = u16>) -> Vec<u16> {
-        let mut ports = Vec::new();
-        for port in self.ports.iter().copied().chain(others) {
-            if !ports.contains(&port) {
-                ports.push(port);
-            }
-        }
+        let mut seen = BTreeSet::new();
+        let mut ports: Vec<u16> =
+            self.ports.iter().copied().chain(others).filter(|port| seen.insert(*port)).collect();
         ports.sort_by_key(|port| {
             (
                 OTHER_PROTOCOLS.contains(port),

@@ -17,7 +17,7 @@ pub(super) const FIXED_ADDRESSES: [&str; 3] = ["ipv4_address", "ipv6_address", "
 const UNUSED_DETAILS: [(&str, &[&str]); 5] = [
     ("depends_on", &["required", "restart"]),
     ("deploy.restart_policy", &["delay", "max_attempts", "window"]),
-    ("healthcheck", &["start_interval", "timeout"]),
+    ("healthcheck", &["start_interval"]),
     ("ports", &["app_protocol", "host_ip", "mode", "name"]),
     ("volumes", &["bind", "consistency"]),
 ];

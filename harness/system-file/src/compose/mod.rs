@@ -35,6 +35,13 @@ use variables::entries;
 
 /// The files that Compose looks for, in its order of preference.
 const FILE_NAMES: [&str; 4] = ["compose.yaml", "compose.yml", "docker-compose.yml", "docker-compose.yaml"];
+/// The same for the file that overrides it. Here Compose prefers `.yml`.
+const OVERRIDE_NAMES: [&str; 4] = [
+    "compose.override.yml",
+    "compose.override.yaml",
+    "docker-compose.override.yml",
+    "docker-compose.override.yaml",
+];
 /// Maximum number of nodes in a plan. It is checked here as well, before any image is built.
 const MAX_NODES: u64 = 32;
 
@@ -196,7 +203,7 @@ fn with_override(files: &[PathBuf]) -> Vec<PathBuf> {
     if let [file] = files
         && FILE_NAMES.iter().any(|name| file.ends_with(name))
     {
-        let overrides = FILE_NAMES.map(|name| file.with_file_name(name.replace('.', ".override.")));
+        let overrides = OVERRIDE_NAMES.map(|name| file.with_file_name(name));
         all.extend(overrides.into_iter().find(|file| file.is_file()));
     }
     all
@@ -292,4 +299,20 @@ pub(super) fn merge(
     let roles = file.clone().entries("roles")?.into_iter().map(|role| role.name).collect();
     file.scope = Rc::new(Scope { roles, ..Scope::clone(&file.scope) });
     Ok(Some(project))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn of_two_override_files_the_one_that_compose_prefers_is_read() {
+        let folder = tempfile::tempdir().unwrap();
+        let files = ["compose.yaml", "compose.override.yml", "compose.override.yaml"]
+            .map(|name| folder.path().join(name));
+        for file in &files {
+            std::fs::write(file, "").unwrap();
+        }
+        assert_eq!(with_override(&files[..1]), files[..2]);
+    }
 }

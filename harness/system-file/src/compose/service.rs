@@ -178,8 +178,9 @@ impl Service {
         self.keys.command = self.command_line("command", config.command.as_deref());
         self.keys.entrypoint = self.command_line("entrypoint", config.entrypoint.as_deref());
         for (name, value) in &config.environment {
-            if let Some(value) = value {
-                self.keys.env.insert(name.clone(), literal(value));
+            match value {
+                Some(value) => drop(self.keys.env.insert(name.clone(), literal(value))),
+                None => self.options.unset_variables.push(name.clone()),
             }
         }
         self.keys.user = config.user.as_deref().map(literal);
@@ -292,6 +293,7 @@ impl Service {
         self.options.health = HealthCheck {
             test: if check.disable { vec!["NONE".to_owned()] } else { check.test.clone() },
             interval: nanoseconds("interval", check.interval.as_deref())?,
+            timeout: nanoseconds("timeout", check.timeout.as_deref())?,
             start_period: nanoseconds("start_period", check.start_period.as_deref())?,
             retries: check.retries.0.try_into().unwrap_or(0),
         };
@@ -369,12 +371,28 @@ impl Service {
 
     fn read_ports(&mut self, config: &ServiceConfig) {
         for port in &config.expose {
-            self.ports.extend(port.to_string().trim_end_matches("/tcp").parse::<u16>().ok());
+            self.try_key("expose", |service| service.expose(&port.to_string()));
         }
         for port in &config.ports {
             self.publish(port);
         }
         self.options.ports.clone_from(&self.ports);
+    }
+
+    /// Reads `PORT` or `FIRST-LAST`, each with an optional `/PROTOCOL`. Nodes reach all ports of each other
+    /// anyway, so other protocols than TCP need nothing.
+    fn expose(&mut self, entry: &str) -> Result<(), String> {
+        let (ports, protocol) = entry.split_once('/').unwrap_or((entry, "tcp"));
+        let (first, last) = ports.split_once('-').unwrap_or((ports, ports));
+        match (first.parse::<u16>(), last.parse()) {
+            (Ok(first), Ok(last)) if first <= last => {
+                if protocol.eq_ignore_ascii_case("tcp") {
+                    self.ports.extend(first..=last);
+                }
+                Ok(())
+            }
+            _ => Err(format!("`{entry}` is not a port or a range of ports")),
+        }
     }
 
     fn publish(&mut self, port: &Port) {
@@ -448,6 +466,14 @@ mod tests {
             DEFAULT_CAPABILITIES - service.options.dropped_capabilities.unwrap(),
             CapabilitySet::CHOWN
         );
+    }
+
+    #[test]
+    fn exposed_ports_may_be_ranges() {
+        let service = read(&json!({"expose": [80, "8000-8002", "53/udp", "90-91/tcp"]}));
+        assert_eq!((service.ports, service.refused), (vec![80, 8000, 8001, 8002, 90, 91], vec![]));
+        let refused = read(&json!({"expose": ["9-8"]})).refused;
+        assert_eq!(refused, [("expose".to_owned(), "`9-8` is not a port or a range of ports".to_owned())]);
     }
 
     #[test]

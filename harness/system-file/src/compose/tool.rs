@@ -2,14 +2,22 @@
 
 use std::io::{self, Seek};
 use std::path::{Path, PathBuf};
-use std::process::{Command, Stdio};
+use std::process::{Child, Command, Output, Stdio};
+use std::sync::mpsc::{RecvTimeoutError, channel};
+use std::time::Duration;
 
-use rashomon_linux::doing;
+use rashomon_linux::{doing, tree, usage};
 use rustix::fs::{MemfdFlags, memfd_create};
 use serde_json::{Value, json};
 
 use super::Service;
-use crate::image::engine::{Engine, output, with_progress};
+use crate::image::engine::{Engine, output, output_with, with_progress};
+
+/// Maximum memory of Compose while it reads a project, in MiB. A few lines of nested YAML aliases can expand
+/// to gigabytes, also in an included file, and Compose has no limit for that.
+const MAX_MEMORY: u64 = 256;
+/// The interval at which that memory is measured.
+const MEMORY_INTERVAL: Duration = Duration::from_millis(100);
 
 /// Compose, for the files of one project.
 #[derive(Clone, Debug, Default)]
@@ -42,26 +50,28 @@ impl Compose {
 
     fn command(&self, files: &[PathBuf]) -> Command {
         let mut command = Command::new(&self.words[0]);
-        command.args(&self.words[1..]).current_dir(self.folder()).stdin(Stdio::null());
+        command.args(&self.words[1..]).current_dir(self.folder());
         for file in files {
             command.arg("--file").arg(file);
         }
         command
     }
 
-    /// The normalised project, and the same before variables and `env_file` are substituted.
+    /// The normalised project, and the same before variables and `env_file` are substituted. Compose cannot
+    /// print the latter if a variable names a file for `include` or `extends`, so it is then estimated.
     pub(super) fn configs(&self) -> io::Result<(Value, Value)> {
         let config = |flags: &[&str]| {
-            parse(self.command(&self.files).args(["config", "--format", "json"]).args(flags))
+            parse(self.command(&self.files).args(["config", "--format", "json"]).args(flags), Stdio::null())
         };
         let (mut resolved, raw) = std::thread::scope(|scope| {
             let raw = scope.spawn(|| config(&["--no-interpolate"]));
             io::Result::Ok((
                 config(&[])?,
-                raw.join().unwrap_or_else(|panic| std::panic::resume_unwind(panic))?,
+                raw.join().unwrap_or_else(|panic| std::panic::resume_unwind(panic)),
             ))
         })?;
         unescape(&mut resolved);
+        let raw = raw.unwrap_or_else(|_| estimate_raw(&resolved));
         Ok((resolved, raw))
     }
 
@@ -75,8 +85,8 @@ impl Compose {
         )?;
         project.rewind()?;
         let mut command = self.command(&["-".into()]);
-        let mut config =
-            parse(command.args(["--project-directory", ".", "config", "--format", "json"]).stdin(project))?;
+        command.args(["--project-directory", ".", "config", "--format", "json"]);
+        let mut config = parse(&command, project.into())?;
         unescape(&mut config);
         Ok(config["services"]["all"]["environment"].clone())
     }
@@ -99,12 +109,59 @@ impl Compose {
         let mut command = self.command(&files);
         // An attestation would give each build a new id, even if nothing has changed.
         command.args(["build", "--"]).args(&services).env("BUILDX_NO_DEFAULT_ATTESTATIONS", "1");
-        with_progress(&format!("building {}", services.join(", ")), || output(&mut command)).map(drop)
+        with_progress(&format!("building {}", services.join(", ")), || output(&command)).map(drop)
     }
 }
 
-fn parse(command: &mut Command) -> io::Result<Value> {
-    serde_json::from_str(&output(command)?).map_err(doing("the output of Compose"))
+fn parse(command: &Command, input: Stdio) -> io::Result<Value> {
+    let text = output_with(command, input, wait_within_memory)?;
+    serde_json::from_str(&text).map_err(doing("the output of Compose"))
+}
+
+/// Waits for Compose, and kills it if one of its processes exceeds [`MAX_MEMORY`].
+fn wait_within_memory(supervisor: Child) -> io::Result<Output> {
+    let pid = supervisor.id().cast_signed();
+    std::thread::scope(|scope| {
+        let (sender, receiver) = channel();
+        scope.spawn(move || sender.send(supervisor.wait_with_output()));
+        loop {
+            match receiver.recv_timeout(MEMORY_INTERVAL) {
+                Err(RecvTimeoutError::Timeout) => {}
+                result => return result.map_err(io::Error::other)?,
+            }
+            if tree::descendants(pid)?.into_iter().any(|one| usage::heap(one) > Some(MAX_MEMORY << 20)) {
+                tree::kill(pid)?;
+                return Err(io::Error::other(format!(
+                    "Compose needs more than {MAX_MEMORY} MiB of memory to read the project, which is the \
+                     limit; look for nested YAML aliases"
+                )));
+            }
+        }
+    })
+}
+
+/// A project without substitutions that hides no less than the real one would. It has no written values, so
+/// all count as coming from outside. It refers to each variable of the environment whose value is in
+/// `resolved`.
+fn estimate_raw(resolved: &Value) -> Value {
+    let variables =
+        std::env::vars_os().filter_map(|(name, value)| name.into_string().ok().zip(value.into_string().ok()));
+    let used = variables.filter(|(_, value)| contains(resolved, value));
+    let services = resolved["services"].as_object().into_iter().flatten();
+    json!({
+        "services": services.map(|(name, _)| (name.clone(), json!({}))).collect::<Value>(),
+        "x-variables": used.map(|(name, _)| format!("${{{name}}}")).collect::<Value>(),
+    })
+}
+
+/// Whether `part` is in one of the strings of a value.
+fn contains(value: &Value, part: &str) -> bool {
+    match value {
+        Value::String(text) => text.contains(part),
+        Value::Array(list) => list.iter().any(|value| contains(value, part)),
+        Value::Object(fields) => fields.values().any(|value| contains(value, part)),
+        Value::Null | Value::Bool(_) | Value::Number(_) => false,
+    }
 }
 
 /// Replaces `$$` with `$`. Compose doubles each `$` in its output, so that it can read that output again.

@@ -6,6 +6,7 @@ use std::time::Duration;
 use rashomon_adapters::Template;
 use rashomon_adapters::fields::{Field, ProgramError, Table};
 use rashomon_core::{FaultKind, Wipes, unknown};
+use rashomon_linux::signals;
 
 use super::commands::{CommandTemplate, Pattern};
 use super::keys::CONTAINER;
@@ -21,17 +22,6 @@ pub const MAX_NODES: u16 = 100;
 
 pub(super) const RESTARTS: [(&str, Restart); 3] =
     [("never", Restart::Never), ("on-failure", Restart::OnFailure), ("always", Restart::Always)];
-const SIGNALS: [(&str, i32); 9] = [
-    ("SIGTERM", libc::SIGTERM),
-    ("SIGINT", libc::SIGINT),
-    ("SIGQUIT", libc::SIGQUIT),
-    ("SIGHUP", libc::SIGHUP),
-    ("SIGUSR1", libc::SIGUSR1),
-    ("SIGUSR2", libc::SIGUSR2),
-    ("SIGWINCH", libc::SIGWINCH),
-    ("SIGPWR", libc::SIGPWR),
-    ("SIGKILL", libc::SIGKILL),
-];
 
 /// How the nodes of a role are started.
 #[derive(Clone, Debug)]
@@ -311,10 +301,11 @@ fn check_keys(mut table: Table) -> Result<(), ProgramError> {
 /// Parses a signal as Docker does: `SIGTERM`, `TERM` or `15`.
 fn signal(text: &str) -> Result<i32, String> {
     let name = text.to_uppercase();
-    let found = SIGNALS
-        .iter()
-        .find(|(known, number)| [*known, &known[3..], &number.to_string()].contains(&name.as_str()));
-    found.map(|(_, number)| *number).ok_or_else(|| unknown("signal", text, SIGNALS.map(|(name, _)| name)))
+    let all: Vec<(String, i32)> = signals::all().collect();
+    let found =
+        all.iter().find(|(known, number)| [known, &known[3..], &number.to_string()].contains(&name.as_str()));
+    let names = all.iter().map(|(name, _)| name.as_str());
+    found.map(|(_, number)| *number).ok_or_else(|| unknown("signal", text, names))
 }
 
 pub(super) fn restart(field: &Field) -> Result<Restart, ProgramError> {

@@ -49,6 +49,8 @@ pub struct Options {
     /// True if it is unknown whether the service runs to completion or keeps running.
     pub may_be_job: bool,
     pub mounts: Vec<Mount>,
+    /// The variables of the image that the service removes.
+    pub unset_variables: Vec<String>,
     pub working_dir: Option<String>,
     pub(crate) groups: Vec<String>,
     pub(crate) health: HealthCheck,
@@ -199,6 +201,7 @@ impl Container {
         HealthCheck {
             test: if own.test.is_empty() { image.test } else { own.test.clone() },
             interval: or(own.interval, image.interval, 30_000_000_000),
+            timeout: or(own.timeout, image.timeout, 30_000_000_000),
             start_period: or(own.start_period, image.start_period, 0),
             retries: or(own.retries.into(), image.retries.into(), 3) as u32,
         }
@@ -214,11 +217,18 @@ impl Container {
         Some(CommandTemplate::literal("the health check, which `ready` can replace,", &words))
     }
 
+    /// How long Docker lets one health check run.
+    pub fn health_timeout(&self) -> Duration {
+        Duration::from_nanos(self.health().timeout)
+    }
+
     /// The default for how long a node may take to get ready: at least as long as Docker would wait.
     pub(crate) fn timeout(&self) -> Duration {
         let HealthCheck { interval, start_period, retries, .. } = self.health();
+        // The next interval begins when a check ends. A check is likely to be slow only if it has a timeout.
+        let period = interval.saturating_add(self.options.health.timeout);
         let allowed =
-            Duration::from_nanos(interval.saturating_mul(retries.into()).saturating_add(start_period));
+            Duration::from_nanos(period.saturating_mul(retries.into()).saturating_add(start_period));
         self.health_command().map_or(TIMEOUT, |_| allowed.clamp(TIMEOUT, Duration::from_hours(1)))
     }
 

@@ -2,7 +2,7 @@
 
 use std::io::{self, IsTerminal};
 use std::path::PathBuf;
-use std::process::{Child, Command, Stdio};
+use std::process::{Child, Command, Output, Stdio};
 use std::time::Duration;
 
 use indicatif::ProgressBar;
@@ -13,6 +13,7 @@ use serde::{Deserialize, Serialize};
 
 use super::{HealthCheck, ImageConfig};
 use crate::exit::describe;
+use crate::tool::{Background, supervised};
 
 /// The variable that names the engine.
 const VARIABLE: &str = "RASHOMON_ENGINE";
@@ -81,7 +82,8 @@ impl Engine {
         Description::parse(&text).map_err(doing(format!("the description of {name}")))
     }
 
-    /// Starts a process that prints the files of an image as a tar archive.
+    /// Starts a process that prints the files of an image as a tar archive. It has no supervisor, since it
+    /// must still remove its container if the harness is killed.
     pub fn export(&self, id: &str) -> io::Result<Child> {
         let mut shell = Command::new("sh");
         shell.args(["-c", EXPORT]).arg(&self.0).arg(id).stdin(Stdio::null()).stdout(Stdio::piped()).spawn()
@@ -115,10 +117,24 @@ impl Description {
 }
 
 /// Runs a command and returns its standard output. If the command fails, the error quotes its last lines.
-pub(crate) fn output(command: &mut Command) -> io::Result<String> {
+pub(crate) fn output(command: &Command) -> io::Result<String> {
+    output_with(command, Stdio::null(), Child::wait_with_output)
+}
+
+/// Like [`output`], with this standard input, and with a function that waits for the command's supervisor.
+pub(crate) fn output_with(
+    command: &Command,
+    input: Stdio,
+    wait: impl FnOnce(Child) -> io::Result<Output>,
+) -> io::Result<String> {
     let words = std::iter::once(command.get_program()).chain(command.get_args());
     let shown = crate::join_command(words.map(|word| word.to_string_lossy()));
-    let output = command.output().map_err(doing(format!("`{shown}` cannot be run")))?;
+    let child = supervised(command, Background::Stays)
+        .stdin(input)
+        .stdout(Stdio::piped())
+        .stderr(Stdio::piped())
+        .spawn();
+    let output = wait(child.map_err(doing(format!("`{shown}` cannot be run")))?)?;
     let [stdout, stderr] = [&output.stdout, &output.stderr].map(|bytes| String::from_utf8_lossy(bytes));
     if output.status.success() {
         return Ok(stdout.into_owned());

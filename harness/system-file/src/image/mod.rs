@@ -64,6 +64,7 @@ pub struct HealthCheck {
     /// `NONE`, `CMD` with the words of a command, or `CMD-SHELL` with a script. Empty to inherit the check.
     pub(crate) test: Vec<String>,
     pub(crate) interval: u64,
+    pub(crate) timeout: u64,
     pub(crate) start_period: u64,
     pub(crate) retries: u32,
 }
