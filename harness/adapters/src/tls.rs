@@ -17,7 +17,7 @@ use crate::{Expand, Template};
 
 /// Paths of the CA bundle in common distributions.
 const BUNDLES: [&str; 2] = ["/etc/ssl/certs/ca-certificates.crt", "/etc/pki/tls/certs/ca-bundle.crt"];
-/// Maximum number of bytes read from a PEM file.
+/// Maximum size of a PEM file in bytes.
 const MAX_PEM: u64 = 4 << 20;
 
 /// The TLS configuration of clients.
@@ -120,6 +120,9 @@ fn pem(field: &Field) -> Result<Vec<u8>, ProgramError> {
         return Ok(text.into_bytes());
     }
     let read = std::fs::File::open(field.scope.folder.join(&text))
-        .and_then(|file| file.take(MAX_PEM).read_to_end(&mut bytes));
-    read.map(|_| bytes).map_err(|error| field.error(format!("{text}: {error}")))
+        .and_then(|file| file.take(MAX_PEM + 1).read_to_end(&mut bytes));
+    if read.map_err(|error| field.error(format!("{text}: {error}")))? as u64 > MAX_PEM {
+        return Err(field.error(format!("{text}: it has more than {} MiB", MAX_PEM >> 20)));
+    }
+    Ok(bytes)
 }

@@ -5,7 +5,7 @@ use std::path::{Component, Path, PathBuf};
 use std::sync::Arc;
 
 use minijinja::value::{Enumerator, Object, ObjectRepr};
-use minijinja::{AutoEscape, Environment, UndefinedBehavior, Value};
+use minijinja::{AutoEscape, Environment, ErrorKind, UndefinedBehavior, Value};
 use rashomon_adapters::fields::{Field, ProgramError, Scope};
 use rashomon_adapters::{Template, secrets};
 use rashomon_core::NodeId;
@@ -82,7 +82,10 @@ impl FileTemplate {
                 .and_then(|line| self.text.lines().nth(line.saturating_sub(1)))
                 .unwrap_or_default()
                 .trim();
-            let detail = error.detail().map(|detail| format!(": {detail}")).unwrap_or_default();
+            let detail = match error.kind() {
+                ErrorKind::OutOfFuel => format!(": a template may take at most {FUEL} steps"),
+                _ => error.detail().map(|detail| format!(": {detail}")).unwrap_or_default(),
+            };
             let reason =
                 secrets::redact(&format!("{}{}{detail}, in `{line:.200}`", self.source.reason, error.kind()));
             ProgramError { line: self.source.line.or(error.line()), reason, ..self.source.clone() }

@@ -75,7 +75,9 @@ impl Scope {
             } else if let Some(value) = self.settings.get(&name) {
                 settings += 1;
                 if settings > MAX_SETTINGS {
-                    return Err(format!("the setting `{name}` contains itself, or too many others"));
+                    return Err(format!(
+                        "the setting `{name}` contains itself, or more than {MAX_SETTINGS} others"
+                    ));
                 }
                 left.extend(self.split(value, fields).0.into_iter().rev());
             } else if of_nodes.contains(&name) {

@@ -28,7 +28,11 @@ impl Source<'_> {
         let document = DeTable::parse(self.text).map_err(|error| ProgramError {
             origin: self.origin.to_owned(),
             line: Some(parser.line(error.span().unwrap_or_default().start)),
-            reason: error.message().replace('\n', ", "),
+            // The parser does not name its limit.
+            reason: error
+                .message()
+                .replace('\n', ", ")
+                .replace("max recursion depth met", "the limit is 80 levels"),
         })?;
         parser.field("", 0, &DeValue::Table(document.into_inner())).table("the file")
     }

@@ -25,6 +25,7 @@ mod health;
 mod jepsen;
 mod known;
 mod kubernetes;
+mod limits;
 mod machines;
 mod maelstrom;
 mod operations;

@@ -10,7 +10,7 @@ use rashomon_system_file::describe;
 use rustix::event::{PollFd, PollFlags, Timespec, poll};
 use rustix::io::ioctl_fionbio;
 
-use super::task::{Task, TaskError, TaskProcess};
+use super::task::{Task, TaskError, TaskProcess, printed_too_much};
 
 const MAX_ANSWER: usize = 16 << 20;
 /// How often the timeout and the output limit are checked while the command does not answer.
@@ -74,8 +74,11 @@ impl LineProtocol {
             if chunk[..count].contains(&b'\n') {
                 return Ok(String::from_utf8_lossy(answer.trim_ascii_end()).into_owned());
             }
-            if answer.len() > MAX_ANSWER || self.process.stderr.is_full() {
-                return Err("printed too much".to_owned());
+            if answer.len() > MAX_ANSWER {
+                return Err(format!("printed a line of more than {} MiB", MAX_ANSWER >> 20));
+            }
+            if self.process.stderr.is_full() {
+                return Err(printed_too_much());
             }
             if start.elapsed() >= self.timeout {
                 return Err(format!(

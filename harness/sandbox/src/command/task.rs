@@ -164,7 +164,7 @@ impl Task {
         let mut process = self.spawn(Stdio::null(), stdout.0.try_clone()?.into())?;
         let end = loop {
             match process.child.try_wait()? {
-                _ if stdout.is_full() || process.stderr.is_full() => break "printed too much".to_owned(),
+                _ if stdout.is_full() || process.stderr.is_full() => break printed_too_much(),
                 Some(status) if status.success() => return Ok(stdout.end(MAX_OUTPUT)),
                 Some(status) => break describe(status),
                 None if cancelled.load(Ordering::Relaxed) => break "was interrupted".to_owned(),
@@ -251,6 +251,11 @@ impl Task {
             stderr,
         })
     }
+}
+
+/// Why a command was ended whose output is full.
+pub(super) fn printed_too_much() -> String {
+    format!("printed more than {} MiB", MAX_OUTPUT >> 20)
 }
 
 /// The supervisor of a task. Dropping it kills the supervisor and its descendants.

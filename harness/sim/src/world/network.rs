@@ -42,7 +42,8 @@ impl SimWorld {
             if bytes.len() > MAX_MESSAGE {
                 let beginning: String = text().chars().take(60).collect();
                 return Err(format!(
-                    "a message of {} bytes to {to} is too large without `Links::Tcp`: {beginning}",
+                    "a message of {} bytes to {to} is too large without `Links::Tcp`, where the limit is \
+                     {MAX_MESSAGE}: {beginning}",
                     bytes.len()
                 ));
             }
