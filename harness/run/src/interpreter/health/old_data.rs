@@ -13,6 +13,7 @@ use rashomon_plan::secrets::redact;
 use rashomon_workloads::{Bank, Workload};
 
 use super::request_line;
+use super::selectors::has_result;
 use super::warm_up::await_open;
 use crate::interpreter::clients::parse_strings;
 use crate::interpreter::{Interpreter, InterpreterError, Report, Step, TICK, serving};
@@ -167,6 +168,10 @@ type ReadResult = Result<Body, Option<ReasonKind>>;
 fn read_unrecorded(run: &mut Interpreter<'_>, read: &Invocation, nodes: Vec<NodeId>) -> Step<ReadResult> {
     let mut outcome = run.request(nodes, run.workload().request(read).body)?;
     parse_strings(run.workload(), read, &mut outcome);
+    // This reply may be the only one that shows how the program says that a key is missing.
+    if matches!(&outcome, Outcome::Ok(_, reply) if run.workload().response(read, reply).is_ok()) {
+        run.record_match(&read.f, has_result(&outcome));
+    }
     Ok(match outcome {
         Outcome::Ok(_, reply) => Ok(reply),
         Outcome::Fail(reason) | Outcome::Info(reason) => Err(Some(reason.kind)),
@@ -275,7 +280,7 @@ mod tests {
         // These have no read, or can read only what they have created.
         assert_eq!(
             unread.join(" "),
-            "records batch dag iterative word-count mutex fenced-mutex lookup unique-ids echo"
+            "records batch batch-dag batch-iterative word-count mutex fenced-mutex lookup unique-ids echo"
         );
     }
 

@@ -152,7 +152,7 @@ fn an_interrupted_account_must_not_abort_transfers_for_good() {
         let mut rng = Seed(1).rng();
         let verdict = run_program("bank", ONE_KILL, move |_, faults, call| {
             let account = |field: &str| Some((call.body["key"].clone(), call.body[field].clone()));
-            let outcome = if call.read_only {
+            let outcome = if call.body["type"] == "read_accounts" {
                 reply(call, "accounts", vec![json!({"balance": 20, "transfers": []}); 6].into())
             } else if faults > 0 && interrupted.is_none() {
                 interrupted = account("from");
