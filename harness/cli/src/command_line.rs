@@ -14,6 +14,7 @@ use crate::commands::{
     check, compare, completions, convert, docs, doctor, exec, generate, heal, list, merge, new, node, report,
     shell, shrink, zoo,
 };
+use crate::input::words;
 use crate::kubernetes::shard::ShardCommand;
 use crate::output::flags::FileArguments;
 use crate::output::help;
@@ -82,8 +83,8 @@ impl Arguments {
 
     /// Parses the command line.
     pub(crate) fn read() -> Result<Arguments, clap::Error> {
-        let mut program = Arguments::definition(std::env::args_os().any(|word| word == "-h"));
-        let matches = program.try_get_matches_from_mut(std::env::args_os())?;
+        let mut program = Arguments::definition(words::all().iter().any(|word| word == "-h"));
+        let matches = program.try_get_matches_from_mut(words::all())?;
         if let Some((name, given)) = matches.subcommand() {
             for flag in program.find_subcommand(name).into_iter().flat_map(clap::Command::get_arguments) {
                 if is_unusable(name, flag)

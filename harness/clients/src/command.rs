@@ -105,7 +105,7 @@ impl CommandClient {
         let parent = machine.harness_pid();
         let program =
             serde_json::to_string(&PipedProgram { parent, command, detaches: false, disks: Vec::new() })?;
-        let words = [executable.into()].into_iter().chain(Subprocess::Pipes(None).arguments());
+        let words = [executable.into()].into_iter().chain(Subprocess::Pipes.arguments());
         let supervisor = words.map(|word| word.to_string_lossy().into_owned()).collect();
         Ok(CommandClient {
             program,

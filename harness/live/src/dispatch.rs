@@ -8,7 +8,7 @@ use rashomon_sandbox::{container, disk, links, redactor, supervisor};
 pub fn run_subprocess(subprocess: &Subprocess) -> Result<(), SubprocessError> {
     match subprocess {
         Subprocess::Supervisor(config) => match supervisor::run(config)? {},
-        Subprocess::Pipes(config) => match supervisor::run_piped(config.as_deref())? {},
+        Subprocess::Pipes => match supervisor::run_piped()? {},
         Subprocess::Tool => match supervisor::run_tool()? {},
         Subprocess::Disk(folder) => disk::serve(folder)?,
         Subprocess::Redactor => redactor::run()?,

@@ -125,8 +125,7 @@ impl PipeReader {
                 let _ending = ending;
                 let mut chunk = vec![0; 64 * 1024];
                 let mut lines = LineSplitter::new(MAX_LINE);
-                // A secret may span two chunks, so log whole lines if there are secrets.
-                let logs_lines = is_stdout || secrets::exist();
+                let mut stream = secrets::Stream::default();
                 loop {
                     let count = match pipe.read(&mut chunk) {
                         Ok(0) => break,
@@ -134,13 +133,13 @@ impl PipeReader {
                         Err(error) if error.kind() == io::ErrorKind::Interrupted => continue,
                         Err(_) => break,
                     };
-                    if !logs_lines {
-                        file.write(&chunk[..count]);
+                    if !is_stdout {
+                        file.write(&stream.push(&chunk[..count]));
                     }
                     lines.feed(&chunk[..count], |complete| {
-                        if logs_lines {
+                        if is_stdout {
                             let mut logged = complete.to_vec();
-                            logged.retain(|line| !is_stdout || !is_event(line));
+                            logged.retain(|line| !is_event(line));
                             if !logged.is_empty() {
                                 file.write_redacted(&logged);
                             }
@@ -148,7 +147,8 @@ impl PipeReader {
                         take(complete, &shared);
                     });
                 }
-                if logs_lines && !lines.partial.is_empty() {
+                file.write(&stream.end());
+                if is_stdout && !lines.partial.is_empty() {
                     file.write_redacted(&[&lines.partial]);
                 }
                 // End an unfinished line, because the node's next process appends to the same file.
@@ -226,6 +226,12 @@ impl LineSplitter {
         let room = self.limit.saturating_sub(self.partial.len());
         self.partial.extend_from_slice(&bytes[..bytes.len().min(room)]);
     }
+}
+
+/// Appends a line of the harness to the log of a node.
+pub fn append_note(log: &Path, clock: Clock, note: &str) -> io::Result<()> {
+    LogFile::append(log, Some(clock))
+        .map(|mut file| file.write(format!("{SUPERVISOR_PREFIX}{note}\n").as_bytes()))
 }
 
 /// A line of a log file without its time.

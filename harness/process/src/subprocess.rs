@@ -16,9 +16,9 @@ pub enum Subprocess {
     /// Runs the program of the node that has this configuration file, and injects the faults of its clock and
     /// its syncs.
     Supervisor(PathBuf),
-    /// Runs a command that inherits its standard streams, and ends it when the harness ends. Without a file,
-    /// the configuration is in the environment.
-    Pipes(Option<PathBuf>),
+    /// Runs a command that inherits its standard streams, and ends it when the harness ends. Its
+    /// configuration is in the environment, since a command may have secrets.
+    Pipes,
     /// Like `Pipes`, for a tool that the harness calls, such as Docker. The other arguments describe it.
     Tool,
     /// Serves the FUSE disk for this folder.
@@ -47,7 +47,7 @@ impl Subprocess {
     pub fn arguments(self) -> Vec<OsString> {
         let (name, path) = match self {
             Subprocess::Supervisor(config) => ("supervisor", Some(config)),
-            Subprocess::Pipes(config) => ("pipes", config),
+            Subprocess::Pipes => ("pipes", None),
             Subprocess::Tool => ("tool", None),
             Subprocess::Disk(folder) => ("disk", Some(folder)),
             Subprocess::Redactor => ("redactor", None),
@@ -64,7 +64,7 @@ impl Subprocess {
         arguments.next().filter(|word| word == KEYWORD)?;
         Some(match (arguments.next()?.to_str()?, arguments.next().map(PathBuf::from)) {
             ("supervisor", Some(config)) => Subprocess::Supervisor(config),
-            ("pipes", config) => Subprocess::Pipes(config),
+            ("pipes", None) => Subprocess::Pipes,
             ("tool", _) => Subprocess::Tool,
             ("disk", Some(folder)) => Subprocess::Disk(folder),
             ("redactor", None) => Subprocess::Redactor,
@@ -111,8 +111,7 @@ mod tests {
         let path = || "a b".into();
         for kind in [
             Supervisor(path()),
-            Pipes(Some(path())),
-            Pipes(None),
+            Pipes,
             Subprocess::Tool,
             Disk(path()),
             Redactor,

@@ -91,6 +91,14 @@ impl NodeProcess {
         let caught_signal = CaughtSignal::default();
         let (signals, tracer) = (caught_signal.clone(), launch.tracer.clone());
         let watch = watch_lines(node, incarnation, watch.clone(), signals, tracer, clock, notices.clone());
+        let ready =
+            program.and_then(|program| program.ready.as_ref()?.witness(dir.join("stderr.log"), clock));
+        let watch = move |line: &str| {
+            watch(line);
+            if let Some(witness) = &ready {
+                witness(line);
+            }
+        };
         let mut command = piped(executable);
         let config = dir.join("config.json");
         if let Some(SupervisedProgram { command: line, .. }) = program {

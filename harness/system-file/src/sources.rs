@@ -8,7 +8,7 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::os::unix::fs::MetadataExt;
 use std::path::{Component, Path, PathBuf};
 
-use rashomon_adapters::fields::Field;
+use rashomon_adapters::fields::{Field, Source};
 use rashomon_adapters::{Template, secrets};
 
 use super::file::roles::Role;
@@ -23,6 +23,8 @@ const SOURCE_CODE: [&str; 21] = [
     "sh", "bash", "py", "rb", "pl", "php", "js", "mjs", "cjs", "ts", "lua", "java", "go", "clj", "ex", "exs",
     "sql", "html", "css", "j2", "jinja",
 ];
+/// The source code in which a value needs no quotes.
+const WITHOUT_EXPRESSIONS: [&str; 4] = ["sh", "bash", "j2", "jinja"];
 /// Endings of file names that mark their folder as installed libraries or build output.
 const INSTALLED: [&str; 4] = ["pyvenv.cfg", ".dist-info", "conda-meta", "CACHEDIR.TAG"];
 const LIBRARIES: [&str; 4] = ["node_modules", "site-packages", "dist-packages", "vendor"];
@@ -108,13 +110,17 @@ impl Program {
                 absolute.insert(named.display().to_string(), format!("./{}", name.display()));
             }
         }
-        for file in &self.system_files {
-            if let Some((text, _)) =
-                sources.files.get_mut(&relative(&sources.folder.join(file), &sources.folder))
-            {
+        let system_files: Vec<PathBuf> = self
+            .system_files
+            .iter()
+            .map(|file| relative(&sources.folder.join(file), &sources.folder))
+            .collect();
+        for file in &system_files {
+            if let Some((text, _)) = sources.files.get_mut(file) {
                 *text = absolute.iter().fold(text.clone(), |text, (from, to)| text.replace(from, to));
             }
         }
+        sources.remove_secrets(&system_files);
         Some(sources)
     }
 
@@ -130,7 +136,7 @@ impl Program {
             .flat_map(|program| &program.strings)
             .flat_map(|string| (1..=nodes).map(move |index| (string, index)))
         {
-            texts.insert(secrets::redact(&string.expand(|name| match name {
+            texts.insert(secrets::redact_known(&string.expand(|name| match name {
                 "node" => format!("n{index}"),
                 _ => index.to_string(),
             })));
@@ -154,6 +160,24 @@ impl Program {
 }
 
 impl Sources {
+    /// Puts placeholders into the system files, and omits the other files that have a secret. Only a system
+    /// file expands `{env.NAME}` again.
+    fn remove_secrets(&mut self, system_files: &[PathBuf]) {
+        self.files.retain(|name, (text, _)| {
+            let is_clean = if system_files.contains(name) {
+                *text = secrets::redact_copy(text);
+                // A placeholder cannot stand for a number or a key.
+                Source { origin: "", text }.parse().is_ok()
+            } else {
+                !secrets::contains_secret(text)
+            };
+            if !is_clean {
+                self.omitted.insert(name.clone(), "contains a secret".to_owned());
+            }
+            is_clean
+        });
+    }
+
     /// Lists the files below `folders`, breadth first. Skipped folders are added to `omitted`.
     fn search(&mut self, mut folders: VecDeque<PathBuf>) -> Vec<PathBuf> {
         let (mut files, mut seen, mut count) = (Vec::new(), BTreeSet::new(), 0);
@@ -215,7 +239,8 @@ fn is_source_code(path: &Path) -> bool {
     path.extension().is_some_and(|end| SOURCE_CODE.iter().any(|own| end == *own))
 }
 
-/// Reads a file, or returns why it must not be copied. `mode` has the permissions of the system file.
+/// Reads a file and registers the secrets that it names, or returns why it must not be copied. `mode` has the
+/// permissions of the system file.
 fn read(path: &Path, usage: Usage, mode: u32) -> Result<(String, bool), &'static str> {
     let metadata = path.metadata().ok().filter(|file| file.len() <= MAX_FILE).ok_or("too large")?;
     let text = std::fs::read_to_string(path)
@@ -226,13 +251,13 @@ fn read(path: &Path, usage: Usage, mode: u32) -> Result<(String, bool), &'static
     let is_script = text.starts_with("#!") || is_source_code(path);
     let is_private =
         SECRET_NAMES.iter().any(|part| name.contains(part)) || mode & !metadata.mode() & 0o004 != 0;
-    let redacted = secrets::redact(&text);
+    if usage != Usage::SystemFile && (is_script || usage != Usage::Nearby) {
+        let is_shell = WITHOUT_EXPRESSIONS.iter().any(|own| path.extension().is_some_and(|end| end == *own));
+        secrets::discover_in_script(&text, is_source_code(path) && !is_shell);
+    }
     match usage {
         _ if text.contains("PRIVATE KEY-----") => Err("contains a private key"),
-        Usage::SystemFile => Ok((redacted, false)),
-        // Other files cannot be copied with their secrets redacted, since only a system file expands
-        // `{env.NAME}` again.
-        _ if redacted != text => Err("contains a secret"),
+        Usage::SystemFile => Ok((text, false)),
         Usage::Direct if is_private && !is_script => Err("may contain a secret"),
         Usage::Nearby if is_private || !is_script => Err("may contain a secret"),
         Usage::Template | Usage::Direct | Usage::Nearby => Ok((text, metadata.mode() & 0o100 != 0)),

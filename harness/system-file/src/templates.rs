@@ -55,7 +55,11 @@ impl FileTemplate {
                 let (origin, text) = folder.read(&name.checked_text()?).map_err(|error| name.error(error))?;
                 (Some(name.checked_text()?), ProgramError { origin, line: None, reason: String::new() }, text)
             }
-            None => (None, field.error(""), table.need("text")?.raw()?.to_owned()),
+            None => (
+                None,
+                field.error(""),
+                secrets::with_template_variables(table.need("text")?.raw()?).into_owned(),
+            ),
         };
         let (once, mode) = (table.need("once")?.flag()?, table.need("mode")?);
         let bits = u32::from_str_radix(&mode.text()?, 8).ok().filter(|bits| *bits <= 0o777);

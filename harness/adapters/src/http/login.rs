@@ -21,7 +21,7 @@ use super::Http;
 use super::config::HttpRequest;
 use super::cookies::{Cookies, set_cookie_lines};
 use super::reply::HttpReply;
-use crate::secrets::hide_token;
+use crate::secrets::{HIDDEN_COOKIE, HIDDEN_TOKEN, hide_token};
 use crate::server::{Endpoint, NewSocket, PendingAttempt, Server};
 use crate::timeout::{TimeLeft, within};
 
@@ -97,7 +97,7 @@ impl Credentials {
     fn store_cookies(&mut self, path: &str, headers: &HeaderMap) {
         for cookie in set_cookie_lines(headers).flat_map(RawCookie::parse) {
             if cookie.value().len() >= MIN_SECRET_COOKIE {
-                hide_token("cookie", cookie.name(), cookie.value_trimmed());
+                hide_token(HIDDEN_COOKIE, cookie.name(), cookie.value_trimmed());
             }
             self.cookies.store(path, cookie);
         }
@@ -139,7 +139,7 @@ impl Session {
                 &token.ok_or_else(|| format!("no token at `{selector}` in the reply: {reply}"))?,
             );
             // The token may come with its scheme, as in `Bearer abc`.
-            hide_token("token", TOKEN, new.token.rsplit(' ').next().unwrap_or_default());
+            hide_token(HIDDEN_TOKEN, TOKEN, new.token.rsplit(' ').next().unwrap_or_default());
         } else if new.cookies.is_empty() {
             return Err(format!(
                 "`login` has no `token`, and the reply sets no cookie, or only expired ones: {reply}"
@@ -170,7 +170,7 @@ fn hide_other_tokens(document: &Value) {
             ["token", "jwt", "access", "refresh"].iter().any(|word| name.to_lowercase().contains(word));
         match value {
             Value::String(text) if is_token && text.len() >= MIN_OTHER_TOKEN => {
-                hide_token("token", name, text);
+                hide_token(HIDDEN_TOKEN, name, text);
             }
             nested => hide_other_tokens(nested),
         }

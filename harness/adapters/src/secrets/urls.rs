@@ -8,7 +8,7 @@ use std::sync::LazyLock;
 
 use regex_lite::Regex;
 
-use super::detection::is_ordinary;
+use super::detection::has_only_words;
 
 /// Minimum length of a piece that is hidden by itself. Shorter ones, such as `utf8mb4`, also occur elsewhere.
 const MIN_PIECE: usize = 8;
@@ -51,13 +51,5 @@ fn values<'a>(part: &'a str, separators: &[char]) -> impl Iterator<Item = &'a st
         // Base64 ends with padding.
         let piece = piece.trim_end_matches('=');
         piece.split_once('=').map_or(piece, |(_, value)| value)
-    })
-}
-
-/// Whether a part has only words, which may end in a small number, as in `/api/v2` and `sslmode=disable`.
-fn has_only_words(part: &str) -> bool {
-    part.split(|c: char| !c.is_alphanumeric()).all(|word| {
-        let stem = word.trim_end_matches(|c: char| c.is_ascii_digit());
-        is_ordinary(word) || word.len() - stem.len() <= 2 && is_ordinary(stem)
     })
 }

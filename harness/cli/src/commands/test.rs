@@ -149,9 +149,9 @@ pub(crate) fn run(arguments: &TestArguments) -> Result<Exit, CommandError> {
             return Err(CommandError::usage(&"--pcap needs packets, which only `--fabric tun` has"));
         }
     }
-    if arguments.pcap && rashomon_system_file::secrets::exist() {
+    if arguments.pcap && rashomon_system_file::secrets::are_used() {
         return Err(CommandError::usage(
-            &"--pcap would record the secrets that the system file takes from {env.NAME} or from a login",
+            &"--pcap would record the secrets of the system file, its settings or its login",
         ));
     }
     let mut driver = Driver::for_plans(Environment::Processes, selection.plans(), &arguments.output)?

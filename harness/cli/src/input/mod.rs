@@ -6,3 +6,4 @@ pub(crate) mod plan;
 mod compressed;
 pub(crate) mod history;
 pub(crate) mod stores;
+pub(crate) mod words;

@@ -11,6 +11,7 @@ use rashomon_system_file::Program;
 pub(crate) use rashomon_system_file::quoted;
 
 use super::flags::PlanArguments;
+use super::words::conceal_settings;
 
 /// The flags and the plan file, before validation.
 #[derive(Clone)]
@@ -50,6 +51,9 @@ impl PlanRequest {
             for note in portable::locate(file, &resolved(&path), LOCAL_MACHINE)? {
                 errln!("note: {note}");
             }
+        }
+        if let Some((file, ..)) = &mut file {
+            conceal_settings(&mut file.settings);
         }
         let mut flags = arguments.fields.clone();
         flags.stretch |= environment == Environment::Processes && stretches_by_default();
@@ -128,6 +132,7 @@ impl PlanRequest {
             // Treat the randomly chosen settings as if `--set` had given them, so that the plan records them.
             let mut request = self.clone();
             request.flags.settings.extend(settings);
+            conceal_settings(&mut request.flags.settings);
             request.program = named_program(&request.flags, self.file.as_ref().map(|(file, ..)| file))?;
             return request.drawn(seed);
         }

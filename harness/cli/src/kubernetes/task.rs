@@ -253,8 +253,10 @@ fn gather(
 /// The arguments of this process that also apply in a pod.
 fn forwarded(paths: &Paths) -> Vec<String> {
     let mut definition = Arguments::definition(false);
-    let matches = definition.get_matches_mut();
-    let (verb, given) = matches.subcommand().expect("the arguments were parsed before");
+    let matches = definition
+        .try_get_matches_from_mut(crate::input::words::all())
+        .expect("the arguments were parsed before");
+    let (verb, given) = matches.subcommand().expect("there is a command");
     let mut words = vec![verb.to_owned()];
     for flag in definition.find_subcommand(verb).into_iter().flat_map(clap::Command::get_arguments) {
         let id = flag.get_id().as_str();

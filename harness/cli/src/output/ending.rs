@@ -163,7 +163,7 @@ fn mark_index(runs: &Path, problems: &[String]) -> Result<(), CommandError> {
 
 /// The command without its flags, whose values may be secret: `test store.toml`.
 fn name() -> String {
-    let words = std::env::args_os().skip(1).map(|word| word.to_string_lossy().into_owned());
+    let words = crate::input::words::shown();
     let is_flag = |word: &String| word.starts_with('-');
     let words: Vec<String> = words.skip_while(is_flag).take_while(|word| !is_flag(word)).collect();
     describe::shortened(&words.join(" "), MAX_NAME)

@@ -7,6 +7,7 @@ use std::io::{self, ErrorKind, IsTerminal, Write};
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use rashomon_core::inert;
+use rashomon_results::store::redact;
 use rashomon_results::terminal::Style;
 
 /// [`print!`] that never panics.
@@ -61,7 +62,7 @@ static HAS_FAILED: AtomicBool = AtomicBool::new(false);
 
 /// Writes to standard output. Output to a closed pipe is dropped, as `rashomon check ... | head` expects.
 pub(crate) fn write(text: Arguments<'_>) {
-    let text = inert(&text.to_string(), has_colour(&io::stdout()));
+    let text = inert(&redact(&text.to_string()), has_colour(&io::stdout()));
     note(io::stdout().write_all(text.as_bytes()));
 }
 
@@ -84,7 +85,7 @@ fn note(written: io::Result<()>) {
 
 /// Writes to standard error, where a failure cannot be reported anywhere.
 pub(crate) fn write_error(text: Arguments<'_>) {
-    draw(&inert(&text.to_string(), false));
+    draw(&inert(&redact(&text.to_string()), false));
 }
 
 /// Writes a part of the live view to standard error, with its colours and moves of the cursor.

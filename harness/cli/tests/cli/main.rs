@@ -36,6 +36,7 @@ mod portable;
 mod records;
 mod results;
 mod scripted;
+mod secrets;
 mod shell;
 mod stored;
 mod suites;

@@ -9,12 +9,13 @@ use std::path::Path;
 use std::process::{Child, ChildStdin, ChildStdout, ExitStatus};
 use std::time::Duration;
 
+use rashomon_adapters::secrets;
 use rashomon_core::{NodeId, excerpt};
 use rashomon_linux::tree;
 use rashomon_process::clock::Clock;
 use rashomon_process::output::{LineSplitter, PipeReader, piped, pipes};
 use rashomon_process::subprocess::Subprocess;
-use rashomon_sandbox::line::CommandLine;
+use rashomon_sandbox::line::{CommandLine, PROGRAM_VARIABLE};
 use rashomon_sandbox::log_watch::LogWatch;
 use rashomon_sandbox::messages::PipedProgram;
 use rustix::io::ioctl_fionbio;
@@ -71,10 +72,8 @@ impl Process {
             detaches: false,
             disks: Vec::new(),
         };
-        let path = dir.join("config.json");
-        std::fs::write(&path, serde_json::to_vec_pretty(&program)?)?;
         let mut command = piped(&config.executable);
-        command.args(Subprocess::Pipes(Some(path)).arguments());
+        command.args(Subprocess::Pipes.arguments()).env(PROGRAM_VARIABLE, serde_json::to_string(&program)?);
         let mut host = command.spawn()?;
         let (stdin, stdout, stderr) = pipes(&mut host);
         ioctl_fionbio(&stdin, true)?;
@@ -86,7 +85,7 @@ impl Process {
             tracer.log(clock.now(), node, line);
             watch.observe(clock.now(), line);
             if is_shown {
-                eprintln!("{node}: {}", rashomon_core::inert(line, false));
+                eprintln!("{node}: {}", rashomon_core::inert(&secrets::redact(line), false));
             }
         };
         Ok(Process {

@@ -329,7 +329,8 @@ impl MaelstromWorld {
     /// receiver.
     fn receive(&mut self, node: NodeId, mut text: Vec<u8>) -> Result<(), (String, Vec<u8>)> {
         if self.config.shows.sent {
-            eprintln!("{node} sent {}", rashomon_core::inert(&String::from_utf8_lossy(&text), false));
+            let shown = rashomon_adapters::secrets::redact(&String::from_utf8_lossy(&text));
+            eprintln!("{node} sent {}", rashomon_core::inert(&shown, false));
         }
         let message = match Message::parse(&text) {
             Ok(message) => message,

@@ -45,9 +45,7 @@ pub(super) const PASSWORD: &str = "password";
 /// The name of a message by its bytes before the first secret. Masking the secret instead could hide the
 /// keyword that marks a login, and credentials could follow that keyword.
 pub(super) fn without_secrets(data: &[u8]) -> String {
-    let Some(mut masked) = secrets::exist().then(|| data.to_vec()) else { return name(data) };
-    secrets::mask(&mut masked);
-    name(&data[..data.iter().zip(&masked).take_while(|(plain, masked)| plain == masked).count()])
+    name(&data[..secrets::first_secret(data).unwrap_or(data.len())])
 }
 
 /// The name of a segment of HTTP/2. The path of gRPC ends with the method.

@@ -81,7 +81,8 @@ fn locate_system(
             continue;
         }
         plan.system = Some(argument(file));
-        let now = system.and_then(|system| system.kind.program()?.sources(plan.nodes?)).unwrap_or_default();
+        let Some(system) = system else { return Ok(Vec::new()) };
+        let now = system.kind.program().and_then(|program| program.sources(plan.nodes?)).unwrap_or_default();
         let has_changed = copy.files.keys().any(|name| {
             std::fs::read_to_string(stored.with_file_name(name)).ok().as_ref()
                 != now.files.get(name).map(|(text, _)| text)

@@ -160,7 +160,8 @@ impl Tracer {
         recent.append(&mut new.unwrap_or_default());
         recent.sort_by_cached_key(|(event, _)| event.at().0);
         let settled = recent.partition_point(|(event, _)| all || event.at() + SORTING < now);
-        let has_secrets = secrets::exist();
+        // Reference systems print no secrets, and have many events.
+        let has_secrets = shared.system.is_none();
         let mut events = Vec::with_capacity(settled);
         for (mut event, json) in recent.drain(..settled) {
             match &mut event {
@@ -215,10 +216,12 @@ fn redact(event: &mut TraceEvent) {
     match event {
         TraceEvent::Log { text, .. }
         | TraceEvent::Fault { text, .. }
-        | TraceEvent::Message { kind: text, .. }
         | TraceEvent::Intercepted { kind: text, .. }
         | TraceEvent::Answer { kind: AnswerKind::Error(text) | AnswerKind::Indeterminate(text), .. }
         | TraceEvent::End { cause: EndCause::Crashed(text), .. } => *text = secrets::redact(text),
+        TraceEvent::Message { kind, text, .. } => {
+            (*kind, *text) = (secrets::redact(kind), secrets::redact(text));
+        }
         TraceEvent::Probe { probe, .. } => {
             probe.probe = secrets::redact(&probe.probe);
             probe.fields.values_mut().for_each(secrets::redact_json);

@@ -22,7 +22,7 @@ impl Redactions {
     /// Replaces the secrets in all strings of a value.
     pub(super) fn redact(&self, mut value: Value) -> Value {
         for_each_string(&mut value, &|text| {
-            let mut redacted = secrets::redact(text);
+            let mut redacted = secrets::redact_known(text);
             if redacted != *text {
                 // Two encodings of a secret have the same placeholder, but must stay different.
                 while self.originals().entry(redacted.clone()).or_insert_with(|| text.clone()) != text {

@@ -67,7 +67,7 @@ pub fn record(
         timeout,
         plain_paths: plain.0.clone(),
     };
-    strings(&mut entry.heal).for_each(|text| *text = secrets::redact(text));
+    strings(&mut entry.heal).for_each(|text| *text = secrets::redact_known(text));
     let folder = run.join(FOLDER);
     let draft = run.join(".active-fault");
     let path = folder.join(format!("{name}.json"));

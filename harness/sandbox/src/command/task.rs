@@ -244,7 +244,7 @@ impl Task {
         let program =
             PipedProgram { parent, command: self.line.clone(), detaches, disks: self.disks.clone() };
         let program = serde_json::to_string(&program)?;
-        command.args(Subprocess::Pipes(None).arguments()).env(PROGRAM_VARIABLE, program).process_group(0);
+        command.args(Subprocess::Pipes.arguments()).env(PROGRAM_VARIABLE, program).process_group(0);
         let child = command.stdin(stdin).stdout(stdout).stderr(stderr.0.try_clone()?).spawn();
         Ok(TaskProcess {
             child: child.map_err(|error| io::Error::other(format!("cannot be run: {error}")))?,

@@ -12,6 +12,6 @@ use super::SECRETS;
 pub fn serve(folder: &Path) -> Result<(), SubprocessError> {
     secrets::import(&std::env::var(SECRETS).unwrap_or_default())
         .map_err(io::Error::other)
-        .and_then(|()| rashomon_disk::serve(folder, secrets::redact))
+        .and_then(|()| rashomon_disk::serve(folder, secrets::redact_known))
         .map_err(doing("serving a disk"))
 }

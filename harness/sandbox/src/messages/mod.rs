@@ -119,9 +119,8 @@ pub enum Ready {
     Http(String),
     /// This address accepts connections.
     Tcp(String),
-    /// A line of the program's output matches this regular expression. The list has the secrets that the
-    /// expression contains, each with the placeholder that the log has instead.
-    Log(String, Vec<(String, String)>),
+    /// A line of the program's output matches this regular expression.
+    Log(String),
 }
 
 impl Ready {
@@ -130,14 +129,9 @@ impl Ready {
         match context.role().ready.as_ref()? {
             NodeCondition::Http(url, None) => Some(Ready::Http(context.expand(url))),
             NodeCondition::Tcp(url) => Some(Ready::Tcp(context.expand(url))),
-            NodeCondition::Log(pattern) => Some(Ready::log(context.regex(pattern).to_string())),
+            NodeCondition::Log(pattern) => Some(Ready::Log(context.regex(pattern).to_string())),
             NodeCondition::Http(..) | NodeCondition::Command(_) => None,
         }
-    }
-
-    pub(crate) fn log(pattern: String) -> Ready {
-        let secrets = rashomon_adapters::secrets::found_in(&pattern.replace('\\', ""));
-        Ready::Log(pattern, secrets)
     }
 }
 

@@ -90,7 +90,7 @@ fn roles_have_their_own_commands_and_files() {
     );
     let db = supervised(&shop, 1, true);
     assert_eq!(db.files[0].text, "false 127.7.9.2,127.7.9.3 n2 n3");
-    assert_eq!(db.ready, Some(Ready::log(r"x{2} on (?:127\.7\.9\.1)".to_owned())));
+    assert_eq!(db.ready, Some(Ready::Log(r"x{2} on (?:127\.7\.9\.1)".to_owned())));
     assert_eq!((db.init.len(), supervised(&shop, 1, false).init.len()), (1, 0));
 }
 

@@ -65,7 +65,7 @@ impl NodeFiles {
         let mut file = open_below(&dir, path, OFlags::RDONLY)?;
         file.read_to_end(&mut bytes)?;
         let text = String::from_utf8_lossy(&bytes);
-        let redacted = secrets::redact(&text);
+        let redacted = secrets::redact_known(&text);
         if redacted == text {
             return Ok(());
         }

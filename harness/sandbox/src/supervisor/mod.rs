@@ -60,15 +60,12 @@ const ONLY_ROOT: &str = "this user has no subordinate ids, so `chown` and changi
 /// node still counts as up.
 static HAS_COMPLETED: AtomicBool = AtomicBool::new(false);
 
-/// Runs a program with inherited standard streams until the program or the harness ends. Without a file,
-/// the configuration comes from the environment.
-pub fn run_piped(config: Option<&Path>) -> Result<Infallible, SubprocessError> {
-    let text = match config {
-        Some(config) => std::fs::read(config).map_err(doing("reading the configuration"))?,
-        None => std::env::var(PROGRAM_VARIABLE).unwrap_or_default().into_bytes(),
-    };
+/// Runs a program with inherited standard streams until the program or the harness ends. The
+/// configuration comes from the environment.
+pub fn run_piped() -> Result<Infallible, SubprocessError> {
+    let text = std::env::var(PROGRAM_VARIABLE).unwrap_or_default();
     let PipedProgram { parent, command, detaches, disks } =
-        serde_json::from_slice(&text).map_err(|error| SubprocessError::Config(error.to_string()))?;
+        serde_json::from_str(&text).map_err(|error| SubprocessError::Config(error.to_string()))?;
     supervise(parent, command.command(), detaches, disks)
 }
 

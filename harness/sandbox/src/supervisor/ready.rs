@@ -2,11 +2,13 @@
 
 use std::fs::File;
 use std::io::{self, Read, Seek, SeekFrom};
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
+use rashomon_adapters::secrets;
 use rashomon_process::clock::Clock;
-use rashomon_process::output::{SUPERVISOR_PREFIX, without_time};
+use rashomon_process::logging::OrLog;
+use rashomon_process::output::{SUPERVISOR_PREFIX, append_note, without_time};
 use rashomon_process::stalls::StallMonitor;
 use regex_lite::Regex;
 
@@ -20,10 +22,25 @@ const MIN_PAUSE: Duration = Duration::from_millis(10);
 const MAX_PAUSE: Duration = Duration::from_millis(200);
 /// The prefix of log lines that say why the program is not ready.
 const WAITING: &str = "not ready yet: ";
+/// The note in a log that stands for a matching line.
+const MATCHED: &str = "a line with a hidden secret matches `ready`";
 /// Maximum number of bytes kept from a reply or from new output.
 const MAX_KEPT: usize = 1024 * 1024;
 
 impl Ready {
+    /// Returns a function that the harness calls with each original line of the program. The supervisor reads
+    /// only the `log`, where a line may no longer match without its secrets. The function then adds a note.
+    pub(crate) fn witness(&self, log: PathBuf, clock: Clock) -> Option<impl Fn(&str) + Send + use<>> {
+        let Ready::Log(pattern) = self else { return None };
+        let regex = Regex::new(pattern).ok()?;
+        Some(move |line: &str| {
+            let redacted = secrets::redact(line);
+            if redacted != line && !line.starts_with(SUPERVISOR_PREFIX) && regex.is_match(line) {
+                append_note(&log, clock, MATCHED).or_log(log.display());
+            }
+        })
+    }
+
     /// Waits until the program is ready, without a limit. `output` is the file to which the harness writes
     /// what the program prints; the part before the last line that equals `start` belongs to earlier
     /// processes.
@@ -52,7 +69,7 @@ impl Ready {
     fn check(&self, output: &Path, start: &str) -> Result<(), String> {
         match self {
             Ready::Http(url) | Ready::Tcp(url) => check_url(url, None).map_err(|reason| reason.text),
-            Ready::Log(pattern, secrets) => {
+            Ready::Log(pattern) => {
                 let regex = Regex::new(pattern).map_err(|error| error.to_string())?;
                 let text = end_of(output).map_err(|error| format!("{}: {error}", output.display()))?;
                 // If the `start` line is missing, it has not been written yet, and all text is from earlier
@@ -62,12 +79,7 @@ impl Ready {
                 // Lines of the supervisor itself do not count.
                 let mut lines =
                     new.lines().map(without_time).filter(|line| !line.starts_with(SUPERVISOR_PREFIX));
-                let reveal = |line: &str| {
-                    secrets.iter().fold(line.to_owned(), |line, (secret, placeholder)| {
-                        line.replace(placeholder, secret)
-                    })
-                };
-                if lines.any(|line| regex.is_match(&reveal(line))) {
+                if new.contains(MATCHED) || lines.any(|line| regex.is_match(line)) {
                     return Ok(());
                 }
                 Err(format!("no line of its output matches `{pattern}`"))
@@ -119,7 +131,7 @@ mod tests {
     #[test]
     fn only_output_of_the_current_process_counts() {
         let file = tempfile::NamedTempFile::new().unwrap();
-        let ready = Ready::log("^listening on .*:80".to_owned());
+        let ready = Ready::Log("^listening on .*:80".to_owned());
         let check = |text: &str| {
             std::fs::write(file.path(), text).unwrap();
             ready.check(file.path(), "n1 starts, incarnation 2\n")

@@ -18,7 +18,8 @@ use crate::git::{canonical, ignored_by_git};
 /// Maximum size of a secret file that is hidden, in bytes.
 const MAX_SECRET: u64 = 64 << 10;
 
-/// Hides the secrets in `.env`, in substituted variables, in `env_file`, in `secrets` and in local files.
+/// Hides the secrets in `.env`, in substituted variables, in `env_file`, in `secrets` and in local files, and
+/// those that a name reveals.
 /// `files` are the Compose files that the user has named. `config` is the normalised project, and `raw` the
 /// same without substitutions.
 pub(super) fn hide(
@@ -42,8 +43,7 @@ pub(super) fn hide(
         }
     };
     let dotenv = std::fs::read(compose.folder().join(".env")).unwrap_or_default();
-    let mut names =
-        captures(r"(?m)^\s*(?:export\s+)?([A-Za-z_]\w*)\s*[=:]", &String::from_utf8_lossy(&dotenv));
+    let mut names = names_in_dotenv(&dotenv);
     names.extend(captures(r"\$\{?([A-Za-z_]\w*)", &raw.to_string().replace("$$", "")));
     let declared = || entries(&config["secrets"]).chain(entries(&config["configs"]));
     names.extend(declared().filter_map(|(_, secret)| secret["environment"].as_str().map(str::to_owned)));
@@ -79,7 +79,27 @@ pub(super) fn hide(
     for (name, value) in Repository::read(compose.folder(), files).local_values(config, raw) {
         hide(&name, &value);
     }
+    entries(&config["services"]).for_each(|(_, keys)| discover_written(keys));
     Ok(())
+}
+
+/// The names that a `.env` defines. Like Compose, this accepts a byte order mark and values in any encoding.
+fn names_in_dotenv(bytes: &[u8]) -> BTreeSet<String> {
+    captures(r"(?m)^[^\w#]*(?:export\s+)?([A-Za-z_]\w*)\s*[=:]", &String::from_utf8_lossy(bytes))
+}
+
+/// Registers the secrets that are written out in the variables and the commands of a service.
+fn discover_written(service: &Value) {
+    for (name, value) in entries(&service["environment"]).chain(entries(&service["build"]["args"])) {
+        secrets::discover(name, text(value));
+    }
+    for command in commands(service) {
+        secrets::discover("", &elements(command).map(text).collect::<Vec<_>>().join(" "));
+    }
+}
+
+fn commands(service: &Value) -> [&Value; 3] {
+    [&service["command"], &service["entrypoint"], &service["healthcheck"]["test"]]
 }
 
 /// Tells the shared files of a project from local files, which may hold secrets. Local files are the override
@@ -135,7 +155,7 @@ impl Repository {
                     }
                 }
             }
-            for command in [&keys["command"], &keys["entrypoint"], &keys["healthcheck"]["test"]] {
+            for command in commands(keys) {
                 values.extend(command_credentials(service, command));
             }
             let binds = elements(&keys["volumes"]).filter(|volume| volume["type"] == "bind");
@@ -275,6 +295,12 @@ mod tests {
         let found = repository.local_values(&config, &raw);
         let values: Vec<&str> = found.iter().map(|(_, value)| value.as_str()).collect();
         assert_eq!(values, ["apple", "pear", "4eC39HqLyj", "f1g7", "plum", "7fD21KpMzw"]);
+    }
+
+    #[test]
+    fn every_name_of_a_dotenv_is_found() {
+        let names = names_in_dotenv(b"\xef\xbb\xbfFIRST=1\r\n# HOME=caf\xe9\n export LAST: 2");
+        assert_eq!(Vec::from_iter(names), ["FIRST", "LAST"]);
     }
 
     #[test]

@@ -9,7 +9,7 @@ use rashomon_adapters::fields::{Field, ProgramError, Scope, Source, Table};
 use rashomon_core::{text, unknown};
 
 use super::keys::FILE;
-use super::role_bases;
+use super::{credentials, role_bases};
 
 /// Maximum size of a system file or template in bytes.
 const MAX_FILE: u64 = 1024 * 1024;
@@ -96,7 +96,7 @@ impl Folder {
         Ok(self.table(file)?.entries("variants")?.into_iter().map(|variant| variant.name).collect())
     }
 
-    fn parse(&self, file: &str) -> Result<Table, ProgramError> {
+    pub(super) fn parse(&self, file: &str) -> Result<Table, ProgramError> {
         let (origin, text) = self.read(file)?;
         Source { origin: &origin, text: &text }.parse().map(|table| table.with(&FILE))
     }
@@ -230,6 +230,7 @@ pub(super) fn select(folder: &Folder, file: &str, selection: &Selection) -> Resu
     }
     scope.settings.extend(selection.settings.clone());
     scope.roles = table.clone().entries("roles")?.into_iter().map(|role| role.name).collect();
+    credentials::declare_settings(&selection.settings, &scope).map_err(wrong)?;
     table.scope = Rc::new(scope.clone());
     for entry in table.read("path", Field::list)?.into_iter().flatten().chain(inherited_path) {
         scope.path.extend(latest(&scope.folder, &entry.within(&table.scope).checked_text()?));

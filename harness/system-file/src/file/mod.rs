@@ -1,6 +1,7 @@
 //! Reads a system file.
 
 pub(crate) mod commands;
+mod credentials;
 pub(crate) mod keys;
 pub(super) mod known;
 pub(crate) mod launch;
@@ -60,13 +61,14 @@ fn parse_variant(
     known: &[WorkloadRequests<'_>],
     export: ExportImage,
 ) -> Result<(Program, Option<Field>), ProgramError> {
+    let system_files = folder.with_base_names(name);
+    credentials::declare_written(folder, &system_files);
     let Selected { table: mut file, suffix, scalars } = layers::select(folder, name, selection)?;
     let strings = file.clone().rest().flat_map(|field| super::sources::strings(&field)).collect();
-    let system_files = folder.with_base_names(name);
     file.check_names()?;
     let text: String =
         system_files.iter().flat_map(|name| folder.read(name)).map(|(_, text)| text + "\n").collect();
-    publish_images(file.clone())?;
+    credentials::publish_names(file.clone())?;
     let project = super::compose::merge(&mut file, &text, export)?;
     let scope = file.scope.clone();
     let name = file.need("name")?;
@@ -157,17 +159,6 @@ fn parse_variant(
     Ok((program, upgrade))
 }
 
-/// Declares the names of images public, so that they are not redacted. This leaks nothing: a name that comes
-/// from a secret is still an unexpanded placeholder here.
-fn publish_images(mut file: Table) -> Result<(), ProgramError> {
-    for role in file.entries("roles")?.into_iter().chain(file.take("node")) {
-        if let Some(image) = role.table("").ok().and_then(|mut keys| keys.take("image")) {
-            rashomon_adapters::secrets::publish(image.raw().unwrap_or_default());
-        }
-    }
-    Ok(())
-}
-
 fn durable(field: &Field) -> Result<Durable, ProgramError> {
     match field.flag() {
         Ok(true) => Ok(Durable::Yes),
@@ -181,7 +172,7 @@ fn durable(field: &Field) -> Result<Durable, ProgramError> {
 
 /// Reads a string that will appear in results, and redacts its secrets.
 fn public(field: &Field) -> Result<String, ProgramError> {
-    field.text().map(|text| rashomon_adapters::secrets::redact(&text))
+    field.text().map(|text| rashomon_adapters::secrets::redact_known(&text))
 }
 
 /// Reads a value of `[defaults]`. A string such as `"{rate}"` becomes a number if the setting is a number.

@@ -196,8 +196,6 @@ impl CustomOperation {
 impl Domain {
     fn read(field: &Field) -> Result<Domain, ProgramError> {
         let value = field.json()?;
-        let mut redacted = value.clone();
-        secrets::redact_json(&mut redacted);
         match value {
             Value::String(text) if text == "unique" => Ok(Domain::Unique),
             Value::String(text) => {
@@ -211,9 +209,19 @@ impl Domain {
                 };
                 range.filter(|range| !range.is_empty()).map(Domain::Range).ok_or_else(wrong)
             }
-            _ if redacted != value => Err(field.error("it would put a secret into the history")),
+            _ if has_secret(&value) => Err(field.error("it would put a secret into the history")),
             Value::Array(values) => Ok(Domain::Choice(values)),
             constant => Ok(Domain::Choice(vec![constant])),
         }
+    }
+}
+
+/// Whether a string in a value has a secret.
+fn has_secret(value: &Value) -> bool {
+    match value {
+        Value::String(text) => secrets::contains_secret(text),
+        Value::Array(list) => list.iter().any(has_secret),
+        Value::Object(fields) => fields.values().any(has_secret),
+        Value::Null | Value::Bool(_) | Value::Number(_) => false,
     }
 }

@@ -79,6 +79,7 @@ fn system(folder: &RunFolder, arguments: &CheckArguments) -> Result<Option<Syste
     let mut settings = BTreeMap::new();
     if arguments.run_commands {
         settings = rashomon_plan::read(&folder.plan_file()).map_err(InputFailure::input)?.0.settings;
+        crate::input::words::conceal_settings(&mut settings);
     }
     let expected: BTreeSet<String> = settings.iter().map(|(name, value)| format!("{name}={value}")).collect();
     if expected != arguments.set.iter().cloned().collect() {

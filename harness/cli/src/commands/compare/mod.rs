@@ -43,7 +43,7 @@ pub(crate) fn run(arguments: &CompareArguments) -> Result<Exit, CommandError> {
     driver.shared.full_length = true;
     // A trace costs some systems more than others. In virtual time, it changes no figure.
     driver.shared.no_trace = !arguments.sim;
-    let words = std::env::args_os().skip(1).map(|word| plan::quoted(&word.to_string_lossy()));
+    let words = crate::input::words::shown().map(|word| plan::quoted(&word));
     let mut comparison = Comparison {
         version: 1,
         command: [plan::program()].into_iter().chain(words).collect::<Vec<_>>().join(" "),

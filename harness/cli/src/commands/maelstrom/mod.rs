@@ -18,6 +18,7 @@ use self::flags::{Distribution, MaelstromTestArguments, Shape};
 use crate::driver::Driver;
 use crate::exit::{CommandError, Exit};
 use crate::input::plan::{fresh_seed, program, quoted};
+use crate::input::words;
 use crate::output::progress;
 use crate::output::results::conclude;
 
@@ -139,7 +140,10 @@ fn planned(arguments: &MaelstromTestArguments) -> Result<MaelstromTest, String> 
         },
     };
     let config = MaelstromConfig {
-        command: [executable(&arguments.bin)?].into_iter().chain(arguments.arguments.clone()).collect(),
+        command: [executable(&arguments.bin)?]
+            .into_iter()
+            .chain(words::revealed(&arguments.arguments)?)
+            .collect(),
         executable: PathBuf::new(),
         topology: topology(arguments.topology, known)?.map(|topology| topology.neighbours(&nodes)),
         nodes,
@@ -244,7 +248,7 @@ fn faults(text: &str, nodes: usize) -> Result<Vec<FaultKind>, String> {
 /// The command that repeats the run: the one that was given, with the seed.
 fn command(seed: Seed) -> String {
     let mut words = vec![program()];
-    let mut given = std::env::args().skip(1);
+    let mut given = words::shown();
     while let Some(word) = given.next() {
         match word.as_str() {
             "--seed" | "-s" => drop(given.next()),
