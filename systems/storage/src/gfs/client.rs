@@ -259,7 +259,9 @@ impl Client {
             _ => {
                 operation.refusals += 1;
                 if operation.refusals <= MAX_REFUSALS {
-                    operation.tries = 0;
+                    // Earlier tries keep their longer timeout. With the shortest, a long pipeline would be
+                    // abandoned under each new lease, and its next try would come after the end of that lease.
+                    operation.tries = operation.tries.saturating_sub(1);
                 }
                 if !operation.has_location() {
                     // The master is about to grant a lease, which takes less than a timeout.
