@@ -14,7 +14,7 @@ use crate::text::{self, NotText};
 use crate::{Kind, Op, Process};
 
 /// The first line of a history file. That of a run also has the fields of its [`Origin`](crate::Origin).
-pub const HEADER: &str = r#"{"rashomon":"history","version":1}"#;
+pub const HEADER: &str = r#"{"rashomon":"history","version":2}"#;
 
 /// Maximum line length in bytes.
 pub const MAX_LINE: u64 = 16 << 20;
@@ -271,12 +271,7 @@ fn check_header(line: &[u8]) -> Result<(), HistoryError> {
     if header.rashomon != "history" {
         return Err(HistoryError::at(1, format!("this is a `{}` file, not a history", header.rashomon)));
     }
-    if header.version != 1 {
-        let reason =
-            format!("version {} of the history format; this program reads version 1", header.version);
-        return Err(HistoryError::at(1, reason));
-    }
-    Ok(())
+    crate::format::check_version("history", header.version).map_err(|reason| HistoryError::at(1, reason))
 }
 
 #[cfg(test)]
@@ -360,9 +355,9 @@ mod tests {
 
     #[test]
     fn unknown_versions_are_refused() {
-        let text = format!("{}\n", HEADER.replace("\"version\":1", "\"version\":2"));
+        let text = "{\"rashomon\":\"history\",\"version\":99}\n".to_owned();
         let error = History::read(text.as_bytes()).unwrap_err().to_string();
-        assert_eq!(error, "line 1: version 2 of the history format; this program reads version 1");
+        assert!(error.starts_with("line 1: version 99 of the history format"), "{error}");
     }
 
     #[test]

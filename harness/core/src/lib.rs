@@ -19,6 +19,7 @@ mod stalls;
 mod clock;
 mod op;
 
+pub mod format;
 pub mod history;
 mod origin;
 mod verdict;

@@ -7,9 +7,11 @@ use std::time::Duration;
 
 use rashomon_core::{
     DiskKind, Disruption, FabricKind, Fault, FaultId, FaultKind, Map, NodeId, NodeNames, Point, Roles, Value,
-    text,
+    format, text,
 };
+use rashomon_results::store::migration::{self, REPLACED_KEYS};
 use rashomon_sim::Timing;
+use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use thiserror::Error;
 
@@ -27,9 +29,9 @@ use crate::derives::{Args, JsonSchema};
 #[derive(Clone, Debug, Default, Serialize, Deserialize, Args, JsonSchema)]
 #[serde(rename_all = "kebab-case", deny_unknown_fields)]
 pub struct PlanFile {
-    /// The version of the format: 1.
+    /// The version of the format. Every version since 1 is accepted.
     #[arg(skip)]
-    pub version: u32,
+    pub version: u64,
     /// A system file, a Compose file, or a name from `rashomon list systems`.
     ///
     /// Several Compose files are merged: `compose.yaml,ci.yaml`.
@@ -516,25 +518,65 @@ impl PlanError {
     pub fn of_flags(reason: String) -> PlanError {
         PlanError { origin: "command line".to_owned(), line: None, reason }
     }
+
+    pub(crate) fn of_json(origin: &str, cause: &serde_json::Error) -> PlanError {
+        PlanError {
+            origin: origin.to_owned(),
+            line: Some(cause.line().max(1)),
+            reason: plain(&cause.to_string()),
+        }
+    }
+
+    /// For an error in a converted text, whose lines are not those of the file.
+    pub(crate) fn without_line(self) -> PlanError {
+        PlanError { line: None, ..self }
+    }
 }
 
 /// Parses the text of a plan: as JSON if it starts with a brace or `origin` ends in `.json`, or else as TOML.
+///
+/// JSON of an earlier version is converted, since a run may have stored it.
 pub fn parse(origin: &str, text: &str) -> Result<PlanFile, PlanError> {
-    let error = |line, reason: String| PlanError { origin: origin.to_owned(), line, reason };
-    let file: PlanFile = if is_json(text) || Path::new(origin).extension().is_some_and(|name| name == "json")
-    {
-        serde_json::from_str(text).map_err(|cause| error(Some(cause.line()), plain(&cause.to_string())))?
-    } else {
-        toml::from_str(text).map_err(|cause| {
-            let before = cause.span().and_then(|span| text.get(..span.start));
-            error(before.map(|before| before.split('\n').count()), cause.message().to_owned())
-        })?
-    };
-    if file.version != 1 {
-        let reason = format!("version {} of the plan format; this program reads version 1", file.version);
-        return Err(error(line_of(text, "\"version\""), reason));
+    let is_json = is_json(text) || Path::new(origin).extension().is_some_and(|name| name == "json");
+    let fields: Map<String, Value> = deserialize(origin, text, is_json)?;
+    if let Some(current) = upgrade(origin, text, "plan", fields.get("version").and_then(Value::as_u64))? {
+        return deserialize(origin, &current, true).map_err(PlanError::without_line);
     }
-    Ok(file)
+    if let Some((key, advice)) = REPLACED_KEYS.into_iter().find(|(key, _)| fields.contains_key(*key)) {
+        let line = line_of(text, &format!("\"{key}\""));
+        return Err(PlanError { origin: origin.to_owned(), line, reason: advice.to_owned() });
+    }
+    deserialize(origin, text, is_json)
+}
+
+fn deserialize<T: DeserializeOwned>(origin: &str, text: &str, is_json: bool) -> Result<T, PlanError> {
+    if is_json {
+        return serde_json::from_str(text).map_err(|cause| PlanError::of_json(origin, &cause));
+    }
+    toml::from_str(text).map_err(|cause| {
+        let before = cause.span().and_then(|span| text.get(..span.start));
+        let line = before.map(|before| before.split('\n').count());
+        PlanError { origin: origin.to_owned(), line, reason: cause.message().to_owned() }
+    })
+}
+
+/// Checks the version of a plan or a schedule. This comes first, since other errors would mislead if the
+/// version is unknown. Returns the current form of the text, if the text is JSON and has another form.
+pub(crate) fn upgrade(
+    origin: &str,
+    text: &str,
+    name: &str,
+    version: Option<u64>,
+) -> Result<Option<String>, PlanError> {
+    // The parser reports a missing version.
+    let Some(version) = version else { return Ok(None) };
+    let wrong = |reason| PlanError { origin: origin.to_owned(), line: line_of(text, "\"version\""), reason };
+    format::check_version(name, version).map_err(wrong)?;
+    if !is_json(text) {
+        return Ok(None);
+    }
+    migration::upgrade(Path::new(origin), name, version, text.as_bytes())
+        .map_err(|cause| PlanError::of_json(origin, &cause))
 }
 
 /// Reads a plan file, or a bundled plan for an external program, such as `etcd/kill-all.json`.

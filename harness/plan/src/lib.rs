@@ -41,6 +41,7 @@ use std::time::Duration;
 
 pub use random::{AdaptiveOptions, MaxDown, Pacing, Random, Timed};
 use rashomon_checkers::isolation::Level;
+use rashomon_core::format::VERSION;
 use rashomon_core::generator::Mix;
 use rashomon_core::{
     DiskKind, FabricKind, Family, FaultKind, FoundIn, Map, NodeId, Roles, RuledOut, Scenario, Seed,
@@ -271,7 +272,7 @@ fn overlay(mut base: PlanFile, mut over: PlanFile) -> PlanFile {
         }
     }
     let merged = serde_json::from_value(fields).expect("each field comes from a plan");
-    PlanFile { version: 1, mixes, simulation, nemesis, liveness, failover, command: None, ..merged }
+    PlanFile { version: VERSION, mixes, simulation, nemesis, liveness, failover, command: None, ..merged }
 }
 
 /// Fills in the fields that the user has not `asked` for with the values that a seed has chosen randomly
@@ -584,7 +585,7 @@ impl Plan {
     /// The plan in the format of a plan file.
     pub fn to_file(&self) -> PlanFile {
         PlanFile {
-            version: 1,
+            version: VERSION,
             system: Some(self.system.argument().to_owned()),
             nodes: Some(self.nodes),
             workload: Some(self.workload.clone()),
@@ -622,7 +623,7 @@ impl Plan {
     /// A hash of all that the plan does to its system. It leaves out the system itself, with its bugs,
     /// options and settings, since a fix changes these.
     pub fn hash(&self) -> String {
-        let mut file = self.to_file();
+        let mut file = PlanFile { version: HASHED_VERSION, ..self.to_file() };
         (file.system, file.command) = (None, None);
         file.bugs.clear();
         file.options.clear();
@@ -632,6 +633,9 @@ impl Plan {
         hash_of(&serde_json::json!(file).to_string())
     }
 }
+
+/// Stands for the version of the format in a hash, so that a plan keeps its hash in a new version.
+const HASHED_VERSION: u64 = 1;
 
 /// A hash that is the same on every machine, and in every version.
 fn hash_of(text: &str) -> String {

@@ -62,7 +62,6 @@ pub struct Late {
     pub damaged: Vec<NodeId>,
     /// Whether one of those nodes was not stuck in its start. It may refuse to serve on purpose, and other
     /// nodes may wait for it.
-    #[serde(default)]
     pub may_refuse: bool,
     /// Whether the system has worked at times, as opposed to a hang. The judge finds that in the samples.
     #[serde(skip)]

@@ -206,7 +206,6 @@ pub struct Record {
     /// How many requests of the baseline have timed out.
     pub baseline_timeouts: u64,
     /// The reads when no replica had a reason to be behind. Errors are answers that lacked an old write.
-    #[serde(default)]
     pub stale_answers: Tally,
     /// The number of messages between nodes, if it is known.
     pub messages: Option<u64>,

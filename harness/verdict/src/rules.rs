@@ -174,7 +174,6 @@ pub struct Guarantees {
     pub may_avoid_faults: bool,
     /// Whether the run repeats an inconclusive one. It only has to show whether the failure comes again, so
     /// its faults need no effect either.
-    #[serde(default)]
     pub is_control_run: bool,
     /// Whether `--only` has selected some trials. A kind of fault may then have no effect, because it hits
     /// only idle services.

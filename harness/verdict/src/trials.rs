@@ -23,7 +23,6 @@ pub struct TrialSpan {
     /// Whether the trial injects no fault on purpose.
     pub is_quiet: bool,
     /// Whether the trial is more than one ordinary outage: a long one, many, or one with other faults.
-    #[serde(default)]
     pub is_special: bool,
     /// When the trial began.
     pub from: Time,

@@ -20,7 +20,7 @@ use crate::model::shard::{Shard, missing_shards};
 use crate::model::systems::{by_system, some_of};
 use crate::model::trials::TrialResult;
 use crate::model::{assertions, findings, untested};
-use crate::store::document::{self, VERSION};
+use crate::store::document;
 use crate::text::describe;
 use crate::{
     Baseline, CaseFaults, Change, EntryInfo, FindingGroup, Note, PointCoverage, RunFinding, RunFolder,
@@ -275,7 +275,7 @@ impl Suite {
             let _ = write!(summary, ", {vacuous} proved nothing");
         }
         Suite {
-            version: VERSION,
+            version: rashomon_core::format::VERSION,
             name: name.into(),
             valid,
             summary,

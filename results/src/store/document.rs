@@ -4,18 +4,15 @@ use std::fs::File;
 use std::io::ErrorKind;
 use std::path::Path;
 
-use rashomon_core::text;
+use rashomon_core::{format, text};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
 use super::redaction::write_redacted;
-use super::{StoreError, WholeFile};
+use super::{StoreError, WholeFile, migration};
 
 /// Maximum document size in bytes. A plan or a verdict has only a few kilobytes.
-const LARGEST: u64 = 64 << 20;
-
-/// The version of every document.
-pub(crate) const VERSION: u64 = 1;
+pub(super) const LARGEST: u64 = 64 << 20;
 
 /// Writes UTF-8 text without its secrets to `file` atomically: a reader sees the old or the new content.
 pub fn write_whole(file: &Path, bytes: &[u8]) -> Result<(), StoreError> {
@@ -39,7 +36,8 @@ pub(crate) fn write_compact(file: &Path, document: &impl Serialize) -> Result<()
     write_whole(file, &bytes)
 }
 
-/// Reads a document; `None` if the file does not exist. `what` names the document in errors.
+/// Reads a document of any version in its current form; `None` if the file does not exist. `what` is the name
+/// of its format, which selects the [migrations](migration) and appears in errors.
 pub fn read<T: DeserializeOwned>(file: &Path, what: &str) -> Result<Option<T>, StoreError> {
     read_at_most(file, what, LARGEST)
 }
@@ -50,6 +48,12 @@ pub(crate) fn read_at_most<T: DeserializeOwned>(
     what: &str,
     largest: u64,
 ) -> Result<Option<T>, StoreError> {
+    let Some((version, json)) = read_json(file, what, largest)? else { return Ok(None) };
+    migration::parse(file, what, version, &json).map(Some).map_err(|error| StoreError::json(file, 1, &error))
+}
+
+/// The version of a document and its JSON as it is stored; `None` if the file does not exist.
+pub(super) fn read_json(file: &Path, what: &str, largest: u64) -> Result<Option<(u64, Vec<u8>)>, StoreError> {
     let source = match File::open(file) {
         Ok(source) => source,
         Err(error) if error.kind() == ErrorKind::NotFound => return Ok(None),
@@ -60,27 +64,21 @@ pub(crate) fn read_at_most<T: DeserializeOwned>(
         _ => StoreError::io(file, "reading")(error),
     })?;
     let bytes = bytes.into_bytes();
-    check_version(file, &bytes, what)?;
-    serde_json::from_slice(&bytes).map(Some).map_err(|error| StoreError::json(file, 1, &error))
+    Ok(Some((version(file, &bytes, what)?, bytes)))
 }
 
 /// Checks the version before the rest, whose errors would mislead if the version is unknown.
-fn check_version(file: &Path, bytes: &[u8], what: &str) -> Result<(), StoreError> {
+fn version(file: &Path, bytes: &[u8], what: &str) -> Result<u64, StoreError> {
     #[derive(serde::Deserialize)]
     struct Versioned {
         version: Option<u64>,
     }
     let found: Versioned =
         serde_json::from_slice(bytes).map_err(|error| StoreError::json(file, 1, &error))?;
-    match found.version {
-        Some(VERSION) => Ok(()),
-        Some(other) => Err(StoreError::malformed(
-            file,
-            1,
-            format!("version {other} of the {what} format; this program reads version {VERSION}"),
-        )),
-        None => Err(StoreError::malformed(file, 1, format!("a {what} without a `version`"))),
-    }
+    let wrong = |reason| StoreError::malformed(file, 1, reason);
+    let version = found.version.ok_or_else(|| wrong(format!("a {what} without a `version`")))?;
+    format::check_version(what, version).map_err(wrong)?;
+    Ok(version)
 }
 
 #[cfg(test)]
@@ -127,7 +125,7 @@ mod tests {
         let error = read_text("{\n\"version\": 1,").unwrap_err();
         assert_eq!(error, "sample.json:2: EOF while parsing a value");
         let error = read_text("{\"version\": 9, \"other\": true}").unwrap_err();
-        assert_eq!(error, "sample.json:1: version 9 of the sample format; this program reads version 1");
+        assert!(error.starts_with("sample.json:1: version 9 of the sample format"), "{error}");
         let error = read_text("{\"count\": 1}").unwrap_err();
         assert_eq!(error, "sample.json:1: a sample without a `version`");
         let error = read_text("").unwrap_err();

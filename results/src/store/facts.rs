@@ -6,11 +6,12 @@ use std::io;
 use std::path::{Path, PathBuf};
 
 use crc32c::{Crc32cWriter, crc32c};
+use rashomon_core::format::VERSION;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use serde_json::value::RawValue;
 
-use super::{RunFolder, StoreError, document, redact};
+use super::{RunFolder, StoreError, document, migration, redact};
 
 /// The other files in which a run records what it did.
 const RECORDED: [&str; 4] = ["plan.json", "history.jsonl", "schedule.jsonl", "recovery.jsonl"];
@@ -43,21 +44,26 @@ impl RunFolder {
             .and_then(|text| RawValue::from_string(redact(&text).into_owned()))
             .map_err(|error| StoreError::json(&file, 1, &error))?;
         let crc32c = self.checksums(&facts)?;
-        document::write_compact(&file, &FactsFile { version: document::VERSION, crc32c, facts })
+        document::write_compact(&file, &FactsFile { version: VERSION, crc32c, facts })
     }
 
     /// The facts; `None` if the run did not finish. It is an error if a recorded file is missing or has
     /// changed.
     pub fn facts<T: DeserializeOwned>(&self) -> Result<Option<T>, StoreError> {
         let file = self.facts_file();
-        let Some(stored) = document::read::<FactsFile>(&file, "facts")? else { return Ok(None) };
+        let Some((version, json)) = document::read_json(&file, "facts", document::LARGEST)? else {
+            return Ok(None);
+        };
+        let malformed = |error| StoreError::json(&file, 1, &error);
+        // The checksum covers the facts as they are stored, so they are converted afterwards.
+        let stored: FactsFile = serde_json::from_slice(&json).map_err(malformed)?;
         for (name, checksum) in self.checksums(&stored.facts)? {
             if stored.crc32c.get(&name) != Some(&checksum) {
                 let reason = "this file is damaged: its checksum has changed since the run".to_owned();
                 return Err(StoreError::NotARun { path: self.path().join(name), reason });
             }
         }
-        serde_json::from_str(stored.facts.get()).map_err(|error| StoreError::json(&file, 1, &error))
+        migration::parse(&file, "facts", version, stored.facts.get().as_bytes()).map_err(malformed)
     }
 
     fn checksums(&self, facts: &RawValue) -> Result<BTreeMap<String, u32>, StoreError> {

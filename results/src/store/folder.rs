@@ -256,7 +256,7 @@ impl RunFolder {
         serde_json::from_slice(&text).unwrap_or_default()
     }
 
-    /// Writes the plan: an object with `version` 1.
+    /// Writes the plan: an object with a `version`.
     pub fn write_plan(&self, plan: &Value) -> Result<(), StoreError> {
         document::write(&self.plan_file(), plan)
     }
@@ -273,7 +273,10 @@ impl RunFolder {
 
     /// Records the error that has ended the run before its verdict.
     pub fn write_error(&self, error: String) -> Result<(), StoreError> {
-        document::write(&self.path.join("error.json"), &ErrorFile { version: document::VERSION, error })
+        document::write(
+            &self.path.join("error.json"),
+            &ErrorFile { version: rashomon_core::format::VERSION, error },
+        )
     }
 
     /// Why a run has no verdict.
@@ -401,8 +404,8 @@ mod tests {
         fs::write(run.history_file(), "{\"rashomon\":\"history\",\"version\":1}\n{}\n").unwrap();
         let error = run.history().unwrap_err().to_string();
         assert!(error.contains("history.jsonl:2: missing field"), "{error}");
-        fs::write(run.plan_file(), "{\"version\":2}").unwrap();
+        fs::write(run.plan_file(), "{\"version\":99}").unwrap();
         let error = run.plan().unwrap_err().to_string();
-        assert!(error.ends_with("plan.json:1: version 2 of the plan format; this program reads version 1"));
+        assert!(error.contains("plan.json:1: version 99 of the plan format"), "{error}");
     }
 }

@@ -4,11 +4,12 @@ use std::fs::{File, OpenOptions};
 use std::io::{self, BufRead, Read, Write};
 use std::path::{Path, PathBuf};
 
+use rashomon_core::format;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
-use super::StoreError;
 use super::redaction::write_redacted;
+use super::{StoreError, migration};
 
 /// Number of buffered bytes that triggers a write.
 const BATCH: usize = 256 << 10;
@@ -80,8 +81,8 @@ impl<W: Write> Drop for Journal<W> {
     }
 }
 
-/// Passes each entry of a journal to `visit`. `kind` is the name in its header, and errors name `file`.
-/// Returns whether the last line is incomplete, as a killed run may leave it.
+/// Passes each entry of a journal to `visit`, in its current form. `kind` is the name in its header, and
+/// errors name `file`. Returns whether the last line is incomplete, as a killed run may leave it.
 pub(crate) fn read<T: DeserializeOwned>(
     file: &Path,
     source: impl BufRead,
@@ -101,6 +102,7 @@ pub(crate) fn read_lines(
     mut visit: impl FnMut(&[u8]) -> serde_json::Result<()>,
 ) -> Result<bool, StoreError> {
     let mut line = Vec::new();
+    let mut version = format::VERSION;
     for number in 1.. {
         line.clear();
         let length = Read::take(&mut source, longest_line)
@@ -121,31 +123,29 @@ pub(crate) fn read_lines(
             return Ok(true);
         }
         if number == 1 {
-            check_header(file, &line, kind)?;
+            version = read_header(&line, kind).map_err(|reason| StoreError::malformed(file, 1, reason))?;
         } else if !line.iter().all(u8::is_ascii_whitespace) {
-            visit(&line).map_err(|error| StoreError::json(file, number, &error))?;
+            migration::upgrade(file, kind, version, &line)
+                .and_then(|current| visit(current.as_ref().map_or(&line, String::as_bytes)))
+                .map_err(|error| StoreError::json(file, number, &error))?;
         }
     }
     Ok(false)
 }
 
-fn check_header(file: &Path, line: &[u8], kind: &str) -> Result<(), StoreError> {
+/// The version in the first line of a journal.
+fn read_header(line: &[u8], kind: &str) -> Result<u64, String> {
     #[derive(Deserialize)]
     struct Header {
         rashomon: String,
         version: u64,
     }
-    let reason = match serde_json::from_slice::<Header>(line) {
-        Err(_) => format!(r#"not the header of a {kind}, which reads {{"rashomon":"{kind}","version":1}}"#),
-        Ok(Header { rashomon, .. }) if rashomon != kind => {
-            format!("this is a `{rashomon}` file, not a {kind}")
-        }
-        Ok(Header { version: 1, .. }) => return Ok(()),
-        Ok(Header { version, .. }) => {
-            format!("version {version} of the {kind} format; this program reads version 1")
-        }
-    };
-    Err(StoreError::malformed(file, 1, reason))
+    let Header { rashomon, version } = serde_json::from_slice(line)
+        .map_err(|_| format!("not the header of a {kind}, which reads {}", format::header(kind)))?;
+    if rashomon != kind {
+        return Err(format!("this is a `{rashomon}` file, not a {kind}"));
+    }
+    format::check_version(kind, version).map(|()| version)
 }
 
 #[cfg(test)]

@@ -17,7 +17,8 @@
 //! | `nodes/<id>/` | the output, the log and the crashes of each node |
 //!
 //! The journals grow by whole lines, so a run that is killed leaves a readable prefix. The other files are
-//! written as a whole. A reader rejects an unknown version, and names file, line and reason.
+//! written as a whole. A reader [converts](migration) an earlier version and refuses a later one. Its errors
+//! name file, line and reason.
 
 mod crashes;
 pub mod document;
@@ -27,6 +28,7 @@ mod folder;
 mod history;
 mod journal;
 mod latest;
+pub mod migration;
 mod network;
 mod ownership;
 mod redaction;

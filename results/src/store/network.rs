@@ -2,11 +2,10 @@
 
 use std::collections::BTreeMap;
 
+use rashomon_core::format::VERSION;
 use rashomon_core::switch::LinkCounts;
 use rashomon_core::{Link, NodeId, Roles};
 use serde::{Deserialize, Serialize};
-
-use super::document::VERSION;
 
 /// The counters of every link and node at the end of a run: `network.json`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -43,16 +42,12 @@ pub struct NodeReport {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub role: Option<String>,
     /// Frames with a wrong checksum.
-    #[serde(default)]
     pub bad_checksum: u64,
     /// Frames of another run or for another node.
-    #[serde(default)]
     pub foreign: u64,
     /// Frames that could not be parsed.
-    #[serde(default)]
     pub malformed: u64,
     /// How often the process was started.
-    #[serde(default)]
     pub starts: u64,
     /// The exit report, if the process ended by itself.
     #[serde(default, skip_serializing_if = "Option::is_none")]

@@ -3,6 +3,7 @@
 
 use std::fs::File;
 
+use rashomon_core::format::header;
 use rashomon_core::recovery::{Judgement, Timeline};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
@@ -11,7 +12,6 @@ use super::journal::{self, Journal};
 use super::{RunFolder, StoreError, folder};
 
 const FILE: &str = "recovery.jsonl";
-const HEADER: &str = r#"{"rashomon":"recovery","version":1}"#;
 /// Maximum line length in bytes. A line has all samples from one fault to the next.
 const LONGEST_LINE: u64 = 256 << 20;
 /// Maximum number of failed recoveries that are read for a report.
@@ -44,7 +44,8 @@ impl RecoveryWriter {
 impl RunFolder {
     /// Creates `recovery.jsonl`.
     pub fn recovery_writer(&self) -> Result<RecoveryWriter, StoreError> {
-        Journal::create(&self.path().join(FILE), HEADER).map(|journal| RecoveryWriter { journal })
+        Journal::create(&self.path().join(FILE), &header("recovery"))
+            .map(|journal| RecoveryWriter { journal })
     }
 
     /// Reads the first few recovery checks that failed or came to no result; `None` if the file does not

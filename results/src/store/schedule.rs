@@ -4,14 +4,12 @@ use std::fs::File;
 use std::io::BufRead;
 use std::path::Path;
 
+use rashomon_core::format::header;
 use rashomon_core::{Disruption, Fault, FaultId, Impact, NodeId, Point, Time};
 use serde::{Deserialize, Serialize};
 
 use super::StoreError;
 use super::journal::{self, Journal};
-
-/// The first line of every schedule file.
-const HEADER: &str = r#"{"rashomon":"schedule","version":1}"#;
 
 /// Maximum line length in bytes.
 const LONGEST_LINE: u64 = 1 << 20;
@@ -92,7 +90,7 @@ pub struct ScheduleWriter {
 impl ScheduleWriter {
     /// Creates `file` and writes the header.
     pub fn create(file: &Path) -> Result<ScheduleWriter, StoreError> {
-        Journal::create(file, HEADER).map(|journal| ScheduleWriter { journal })
+        Journal::create(file, &header("schedule")).map(|journal| ScheduleWriter { journal })
     }
 
     /// Adds an entry.
@@ -125,6 +123,8 @@ mod tests {
     use rashomon_core::{NodeId, Target};
 
     use super::*;
+
+    const HEADER: &str = r#"{"rashomon":"schedule","version":1}"#;
 
     fn entry() -> ScheduleEntry {
         ScheduleEntry {
@@ -167,10 +167,8 @@ mod tests {
             read("").unwrap_err(),
             "schedule.jsonl:1: the file is empty; a schedule begins with its header"
         );
-        assert_eq!(
-            read(&format!("{}\n", HEADER.replace('1', "2"))).unwrap_err(),
-            "schedule.jsonl:1: version 2 of the schedule format; this program reads version 1"
-        );
+        let error = read(&format!("{}\n", HEADER.replace('1', "99"))).unwrap_err();
+        assert!(error.starts_with("schedule.jsonl:1: version 99 of the schedule format"), "{error}");
         assert_eq!(
             read(&format!("{}\n", HEADER.replace("schedule", "history"))).unwrap_err(),
             "schedule.jsonl:1: this is a `history` file, not a schedule"

@@ -1,9 +1,8 @@
 //! `state.json`: how the internal state of the system changed during a run.
 
 use rashomon_core::RecordedView;
+use rashomon_core::format::VERSION;
 use serde::{Deserialize, Serialize};
-
-use super::document::VERSION;
 
 /// `state.json`: the views with their version.
 #[derive(Debug, Serialize, Deserialize)]

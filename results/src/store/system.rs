@@ -27,6 +27,11 @@ pub struct SystemCopy {
 }
 
 impl SystemCopy {
+    /// Whether this folder belongs to the copy of a system in the folder of a run.
+    pub fn contains(folder: &Path) -> bool {
+        folder.ancestors().any(|one| one.ends_with("system") && one.with_file_name("system.json").is_file())
+    }
+
     /// The path of the copied system file. It is nested deeply enough that the files which it names with `..`
     /// also stay inside `system/`.
     pub fn file(&self, run: &RunFolder) -> PathBuf {

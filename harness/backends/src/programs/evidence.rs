@@ -83,7 +83,8 @@ impl Evidence {
         crash: &Crash,
     ) -> io::Result<()> {
         let mut record = json!({
-            "version": 1, "node": node, "time": at, "power_failed": power_failed,
+            "version": rashomon_core::format::VERSION,
+            "node": node, "time": at, "power_failed": power_failed,
             "operations": crash.operations, "omitted": crash.omitted, "lost_bytes": crash.lost_bytes,
         });
         for operation in record["operations"].as_array_mut().into_iter().flatten() {

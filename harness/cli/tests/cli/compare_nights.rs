@@ -86,7 +86,7 @@ fn a_bad_baseline_is_refused_before_the_first_run() {
     refused(&format!("{NIGHT} --baseline bad"), "has no comparison.json");
     for (text, reason) in [
         (good[..good.find("\"runs\"").unwrap()].to_owned(), "EOF while parsing"),
-        (good.replacen(r#""version": 1"#, r#""version": 2"#, 1), "version 2"),
+        (good.replacen(r#""version": "#, r#""version": 9"#, 1), "so upgrade Rashomon"),
         (good.replace(r#""complete": true"#, r#""complete": 3"#), "expected a boolean"),
         (good.replace(r#""value": 0.0"#, r#""value": 1e300"#), "impossibly large"),
         ("[".repeat(100_000), "comparison.json:1"),

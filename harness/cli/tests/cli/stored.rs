@@ -163,13 +163,6 @@ fn a_damaged_folder_is_never_valid() {
 }
 
 #[test]
-fn facts_of_another_version_are_refused() {
-    let folder = stored("correct");
-    edit(&folder, "run/facts.json", |text| text.replacen(r#""version":1"#, r#""version":2"#, 1));
-    run(&folder, "check run").exits(254).logs("version 2 of the facts format");
-}
-
-#[test]
 fn a_cluster_counts_if_no_other_run_includes_it() {
     let folder = stored("in-memory");
     RunFolder::open(&folder.path().join("run")).unwrap().mark_continued().unwrap();

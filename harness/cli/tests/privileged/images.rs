@@ -292,7 +292,7 @@ pub(crate) fn a_volume_is_on_a_disk_unless_two_servers_share_it() {
             }),
         );
         let faults = power_failures().map(|mut step| {
-            step["do"]["target"] = json!({"nodes": ["n1"]});
+            step["do"]["target"] = json!("n1");
             step
         });
         let outcome = test(&folder, &faults);

@@ -150,7 +150,7 @@ impl Cell {
 
     /// A fault in a script. It targets the primary where that is allowed.
     fn scripted(&self, kind: FaultKind) -> Value {
-        let target = if self.row.spares_primary() { json!("all") } else { json!({"nodes": ["n1"]}) };
+        let target = if self.row.spares_primary() { "all" } else { "n1" };
         match kind {
             FaultKind::Custom(name) => json!({"fault": "custom", "name": name}),
             FaultKind::Partition => json!({"fault": kind, "shape": "n1 | n2 n3"}),

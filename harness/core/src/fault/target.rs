@@ -335,7 +335,7 @@ impl Serialize for Target {
 
 impl<'de> Deserialize<'de> for Target {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Target, D::Error> {
-        text_of(&Value::deserialize(deserializer)?).and_then(|text| text.parse()).map_err(de::Error::custom)
+        text_of(&Value::deserialize(deserializer)?).and_then(str::parse).map_err(de::Error::custom)
     }
 }
 
@@ -355,24 +355,16 @@ impl<'de> Deserialize<'de> for Shape {
         let value = Value::deserialize(deserializer)?;
         match only_entry(&value) {
             Some(("links", links)) => Vec::deserialize(links).map(Shape::Links).map_err(de::Error::custom),
-            _ => text_of(&value).and_then(|text| text.parse()).map_err(de::Error::custom),
+            _ => text_of(&value).and_then(str::parse).map_err(de::Error::custom),
         }
     }
 }
 
-/// The text of a target in a document. A table such as `{ role = "db" }` stands for the text with its names.
-fn text_of(value: &Value) -> Result<String, ParseError> {
-    let names = |list: &Value| Vec::<String>::deserialize(list).ok().map(|names| names.join(" "));
-    let text = match (value, only_entry(value)) {
-        (Value::String(text), _) => Some(text.clone()),
-        (_, Some(("role", Value::String(role)))) => Some(format!("all of {role}")),
-        (_, Some(("nodes", list))) => names(list),
-        (_, Some(("groups", Value::Array(lists)))) => {
-            lists.iter().map(names).collect::<Option<Vec<_>>>().map(|sides| sides.join(" | "))
-        }
-        _ => None,
-    };
-    text.ok_or_else(|| ParseError(format!("{value} is no target; write one like \"leader\" or \"n1 n2\"")))
+/// The text of a target in a document.
+fn text_of(value: &Value) -> Result<&str, ParseError> {
+    value.as_str().ok_or_else(|| {
+        ParseError(format!(r#"{value} is no target; write one like "all of db", "n1 n2" or "n1 n2 | n3""#))
+    })
 }
 
 fn only_entry(value: &Value) -> Option<(&str, &Value)> {
@@ -406,11 +398,11 @@ mod tests {
     }
 
     #[test]
-    fn a_table_stands_for_a_text() {
-        let shape = |table| json!(Shape::deserialize(table).unwrap());
-        assert_eq!(shape(json!({"role": "db"})), "db");
-        assert_eq!(shape(json!({"groups": [["n1", "n2"], ["db"]]})), "n1 n2 | db");
-        assert!(Target::deserialize(json!({"role": "db", "nodes": ["n1"]})).is_err());
+    fn only_links_are_a_table() {
+        assert!(Shape::deserialize(json!({"links": [{"from": "n1", "to": "n2"}]})).is_ok());
+        let error = Shape::deserialize(json!({"groups": [["n1", "n2"], ["n3"]]})).unwrap_err();
+        assert!(error.to_string().contains("n1 n2 | n3"), "{error}");
+        assert!(Target::deserialize(json!({"role": "db"})).is_err());
     }
 
     #[test]

@@ -6,6 +6,7 @@ use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::path::Path;
 use std::time::Duration;
 
+use rashomon_core::format::VERSION;
 use rashomon_core::generator::{Invocation, Mix};
 use rashomon_core::{Link, NodeId, Value, unknown_of};
 use rashomon_results::Shrunk;
@@ -14,7 +15,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::value::RawValue;
 
 use super::{Schedule, ScheduledOp};
-use crate::file::MAX_PLAN_BYTES;
+use crate::file::{MAX_PLAN_BYTES, upgrade};
 use crate::{
     Capabilities, Faults, Machine, Nemesis, Plan, PlanError, PlanFile, RecordedFault, check_recorded, exists,
     line_of, plain, registry,
@@ -31,6 +32,7 @@ const LATEST: Duration = Duration::from_hours(24);
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
 struct File<'a> {
+    #[expect(dead_code, reason = "it is checked before the rest is parsed")]
     version: u64,
     #[serde(default)]
     shrunk: Option<Shrunk>,
@@ -99,13 +101,22 @@ pub fn parse(origin: &str, text: &str) -> Result<Schedule, PlanError> {
 }
 
 fn parse_for(origin: &str, text: &str, machine: Machine) -> Result<Schedule, PlanError> {
+    #[derive(Deserialize)]
+    struct Versioned {
+        version: u64,
+    }
+    let Versioned { version } =
+        serde_json::from_str(text).map_err(|error| PlanError::of_json(origin, &error))?;
+    match upgrade(origin, text, "schedule", Some(version))? {
+        Some(current) => parse_current(origin, &current, machine).map_err(PlanError::without_line),
+        None => parse_current(origin, text, machine),
+    }
+}
+
+fn parse_current(origin: &str, text: &str, machine: Machine) -> Result<Schedule, PlanError> {
     let wrong =
         |line: usize, reason: String| PlanError { origin: origin.to_owned(), line: Some(line), reason };
-    let file: File<'_> = serde_json::from_str(text).map_err(|error| version_first(origin, text, &error))?;
-    if file.version != 1 {
-        let reason = format!("version {} of the schedule format; this program reads version 1", file.version);
-        return Err(wrong(line_of(text, "\"version\"").unwrap_or(1), reason));
-    }
+    let file: File<'_> = serde_json::from_str(text).map_err(|error| PlanError::of_json(origin, &error))?;
     if file.ops.len() > MAX || file.messages.len() > MAX {
         return Err(wrong(1, format!("more than {MAX} ops or messages")));
     }
@@ -199,26 +210,15 @@ fn line_at(text: &str, piece: &RawValue) -> usize {
     text.get(..offset).unwrap_or_default().matches('\n').count() + 1
 }
 
-/// Reports an unknown version before any other error.
-fn version_first(origin: &str, text: &str, error: &serde_json::Error) -> PlanError {
-    #[derive(Deserialize)]
-    struct Versioned {
-        version: u64,
-    }
-    let wrong = |line, reason| PlanError { origin: origin.to_owned(), line: Some(line), reason };
-    match serde_json::from_str::<Versioned>(text) {
-        Ok(Versioned { version }) if version != 1 => {
-            let reason = format!("version {version} of the schedule format; this program reads version 1");
-            wrong(line_of(text, "\"version\"").unwrap_or(1), reason)
-        }
-        _ => wrong(error.line().max(1), plain(&error.to_string())),
-    }
-}
-
 impl Schedule {
     /// Formats the schedule as the text of a schedule file.
     pub fn to_text(&self) -> String {
-        let mut plan = self.plan.to_file();
+        self.to_text_with(VERSION)
+    }
+
+    /// The same text, with this number as the version.
+    pub(super) fn to_text_with(&self, version: u64) -> String {
+        let mut plan = PlanFile { version, ..self.plan.to_file() };
         plan.nemesis.take_if(|nemesis| matches!(nemesis, Nemesis::Recorded(_)));
         let faults: Vec<String> = self.faults().iter().map(json).collect();
         let ops = self.ops.iter().map(|op| {
@@ -234,7 +234,7 @@ impl Schedule {
         let messages = self.messages.iter().map(|((link, sequence), fate)| {
             json(&MessageLine { from: link.from, to: link.to, sequence: *sequence, fate: *fate })
         });
-        let mut text = String::from("{\n  \"version\": 1,\n");
+        let mut text = format!("{{\n  \"version\": {version},\n");
         if let Some(shrunk) = &self.shrunk {
             let _ = writeln!(text, "  \"shrunk\": {},", json(shrunk));
         }

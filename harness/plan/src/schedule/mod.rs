@@ -101,7 +101,7 @@ impl Schedule {
         let mut schedule = Schedule { shrunk: None, ..self.clone() };
         schedule.plan.bugs.clear();
         schedule.plan.options.clear();
-        crate::hash_of(&schedule.to_text())
+        crate::hash_of(&schedule.to_text_with(crate::HASHED_VERSION))
     }
 
     /// A copy of the schedule with other faults.

@@ -63,7 +63,7 @@ fn a_written_schedule_can_be_read() {
 #[test]
 fn errors_name_file_line_and_reason() {
     let cases = [
-        ("\"version\": 1", "\"version\": 2", "schedule.json:2: version 2 of the schedule format"),
+        ("\"version\": 1", "\"version\": 99", "schedule.json:2: version 99 of the schedule format"),
         ("\"ops\"", "\"opps\"", "schedule.json:7: unknown field `opps`"),
         ("\"raft\"", "\"rafft\"", "schedule.json:3: unknown system `rafft`; did you mean `raft`?"),
         ("\"nodes\":3", "\"nodes\":\"x\"", "schedule.json:3: invalid type"),

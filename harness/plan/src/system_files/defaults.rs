@@ -2,6 +2,8 @@
 //! run.
 
 use rashomon_core::{Disruption, FabricKind, FaultKind, Map, Value};
+use rashomon_results::store::SystemCopy;
+use rashomon_results::store::migration::{REPLACED_KEYS, upgrade_default};
 use rashomon_system_file::{PlanDefault, Program, ProgramError};
 use serde_json::json;
 
@@ -24,8 +26,11 @@ pub(super) fn complete(
     let refuse = |reason: &str| Err(PlanError::of_flags(format!("{} {reason}", system.name)));
     let custom = program.custom_faults();
     let mut interval = None;
-    for default in &program.defaults {
+    for default in &defaults(program) {
         let wrong = |reason: String| error(default, &reason);
+        if let Some((_, advice)) = REPLACED_KEYS.into_iter().find(|(key, _)| *key == default.name) {
+            return Err(wrong(advice.to_owned()));
+        }
         let value = match (default.name.as_str(), &default.value) {
             (name, _) if WITHOUT_DEFAULT.contains(&name) => {
                 return Err(wrong("it cannot have a default".to_owned()));
@@ -81,6 +86,18 @@ pub(super) fn complete(
         }
     }
     Ok(asked)
+}
+
+/// The `[defaults]` of a program. Those in the copy of a run are converted, like all that a run has stored.
+fn defaults(program: &Program) -> Vec<PlanDefault> {
+    let folder = program.folder.path();
+    let mut defaults = program.defaults.clone();
+    if SystemCopy::contains(&folder) {
+        for default in &mut defaults {
+            (default.name, default.value) = upgrade_default(&folder, &default.name, &default.value);
+        }
+    }
+    defaults
 }
 
 /// Refuses the default of an option that none of the program's workloads has, or that is out of range.

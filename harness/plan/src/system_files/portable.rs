@@ -29,7 +29,7 @@ pub fn store(plan: &Plan, run: &RunFolder) -> Result<(), StoreError> {
     let Some(Sources { folder, files, omitted, .. }) = sources else { return Ok(()) };
     let argument = plan.system.argument();
     let copy = SystemCopy {
-        version: 1,
+        version: rashomon_core::format::VERSION,
         name: plan.system.name.clone(),
         argument: argument.to_owned(),
         original: folder.join(Path::new(split_variant(argument).0).file_name().unwrap_or_default()),

@@ -11,6 +11,7 @@ use std::sync::atomic::AtomicBool;
 use std::time::Duration;
 
 use rashomon_adapters::secrets;
+use rashomon_core::format::{VERSION, check_version};
 use rashomon_system_file::PlainPaths;
 use serde::{Deserialize, Serialize};
 
@@ -19,11 +20,10 @@ use crate::line::CommandLine;
 use crate::links::Links;
 
 const FOLDER: &str = "active-faults";
-const VERSION: u32 = 1;
 
 #[derive(Serialize, Deserialize)]
 struct Entry {
-    version: u32,
+    version: u64,
     place: String,
     /// The heal command, with placeholders instead of secrets.
     heal: CommandLine,
@@ -95,9 +95,7 @@ pub fn heal(path: &Path, executable: &Path) -> Result<String, TaskError> {
     let wrong = |reason: &dyn std::fmt::Display| TaskError::Input(format!("{}: {reason}", path.display()));
     let text = fs::read(path).map_err(|error| wrong(&error))?;
     let mut entry: Entry = serde_json::from_slice(&text).map_err(|error| wrong(&error))?;
-    if entry.version != VERSION {
-        return Err(wrong(&format!("version {} is unknown; this is {VERSION}", entry.version)));
-    }
+    check_version("active fault", entry.version).map_err(|reason| wrong(&reason))?;
     let _links = entry.renew_paths(executable).map_err(|error| wrong(&error))?;
     let shown = rashomon_adapters::join_command(&entry.heal.words);
     for text in strings(&mut entry.heal) {

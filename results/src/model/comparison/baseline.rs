@@ -34,7 +34,8 @@ pub(super) struct EarlierRun {
     pub(super) fault: String,
     pub(super) system_version: String,
     pub(super) rate: u32,
-    pub(super) options: BTreeMap<String, String>,
+    /// `None` if the comparison has not recorded them.
+    pub(super) options: Option<BTreeMap<String, String>>,
     pub(super) findings: BTreeSet<String>,
     pub(super) targets: Vec<String>,
     pub(super) complete: bool,

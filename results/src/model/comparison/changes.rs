@@ -161,6 +161,9 @@ impl Comparison {
             complete.map(|run| (name(&run.system, run.value.as_deref(), &run.fault), &run.readings)),
         );
         let mut remarks = vec![format!("The baseline is {}.", baseline.file.display())];
+        if baseline.runs.iter().any(|run| run.options.is_none()) {
+            remarks.push("The baseline has not recorded its options, so they may differ.".to_owned());
+        }
         for (label, own, other) in [("now", &now, &earlier), ("in the baseline", &earlier, &now)] {
             let mut lacking = Vec::new();
             for (name, keys) in own {
@@ -226,7 +229,8 @@ fn measured<'a>(
 
 /// The name, the earlier value and the new value of all that differs between two groups of runs.
 fn differences(earlier: &[&EarlierRun], now: &[&MeasuredRun]) -> Vec<[String; 3]> {
-    let options = [&earlier[0].options, &now[0].condition.options];
+    let new_options = &now[0].condition.options;
+    let options = [earlier[0].options.as_ref().unwrap_or(new_options), new_options];
     let names: BTreeSet<&String> = options.iter().flat_map(|options| options.keys()).collect();
     let mut all = vec![["version", &earlier[0].system_version, &now[0].system_version]];
     for name in names {

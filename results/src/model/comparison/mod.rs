@@ -158,19 +158,15 @@ impl MeasuredRun {
     /// Takes the validity and the measurements from the verdict of a run.
     pub fn new(condition: Condition, system_version: String, seed: u64, verdict: RunVerdict) -> MeasuredRun {
         let folder = verdict.info.run.as_ref().and_then(|run| Path::new(run).file_name());
-        let had_fault =
-            verdict.coverage.is_empty() || verdict.coverage.iter().any(|fault| fault.injected > 0);
         let measurement = *verdict.measurement.clone().unwrap_or_default();
         let beyond_promises = damage::note(&verdict);
         let deviations = verdict.notes.iter().filter(|note| note.kind == crate::NoteKind::Deviation);
-        let complete = had_fault && !verdict.ended.is_aborted();
-        let is_tolerated =
-            (complete || verdict.valid == Validity::Invalid) && damage::is_tolerated(&verdict, &measurement);
         MeasuredRun {
-            findings: if is_tolerated { BTreeSet::new() } else { findings(&verdict) },
+            findings: violations(&verdict),
             command: String::new(),
             promises: Vec::new(),
-            is_tolerated,
+            is_tolerated: is_tolerated(&verdict),
+            complete: is_complete(&verdict),
             beyond_promises: beyond_promises.map(|note| note.text.clone()),
             is_damaged: verdict
                 .checkers
@@ -182,7 +178,6 @@ impl MeasuredRun {
             seed,
             valid: verdict.valid,
             summary: verdict.summary,
-            complete,
             report: folder.map(|folder| format!("{}/report.html", folder.display())),
             starved: measurement.starved,
             deviations: deviations.map(|note| note.text.clone()).collect(),
@@ -199,8 +194,24 @@ impl MeasuredRun {
     }
 }
 
+/// See [`MeasuredRun::complete`].
+fn is_complete(verdict: &RunVerdict) -> bool {
+    let had_fault = verdict.coverage.is_empty() || verdict.coverage.iter().any(|fault| fault.injected > 0);
+    had_fault && !verdict.ended.is_aborted()
+}
+
+/// Whether all that went wrong in a run is damage beyond the promises of its system.
+fn is_tolerated(verdict: &RunVerdict) -> bool {
+    let unmeasured = Measurement::default();
+    (is_complete(verdict) || verdict.valid == Validity::Invalid)
+        && damage::is_tolerated(verdict, verdict.measurement.as_deref().unwrap_or(&unmeasured))
+}
+
 /// The violations of a run. Each checker counts, so that an exceeded limit does not hide a lost write.
-fn findings(verdict: &RunVerdict) -> BTreeSet<String> {
+pub(crate) fn violations(verdict: &RunVerdict) -> BTreeSet<String> {
+    if is_tolerated(verdict) {
+        return BTreeSet::new();
+    }
     let found = || verdict.findings.iter().filter(|finding| !finding.checkers.is_empty());
     let mut titles: BTreeSet<String> = found().map(|finding| finding.symptom.clone()).collect();
     for row in verdict.checkers.iter().filter(|row| row.valid == Validity::Invalid) {

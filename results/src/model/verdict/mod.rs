@@ -64,22 +64,17 @@ pub struct RunVerdict {
     /// The verdict of each checker.
     pub checkers: Vec<Verdict>,
     /// The effect of each requested kind of fault.
-    #[serde(default)]
     pub coverage: Vec<Coverage>,
     /// Problems of the test itself, which make the verdict `unknown` at best.
-    #[serde(default)]
     pub problems: Vec<Problem>,
     /// The failures that did not count as violations, each with the rule that tolerates it.
-    #[serde(default)]
     pub tolerated_failures: Vec<ToleratedFailure>,
     /// The time that the machine or the harness has taken from the system.
     #[serde(default, skip_serializing_if = "Stalls::is_empty")]
     pub stalls: Stalls,
     /// Notes that do not change the verdict.
-    #[serde(default)]
     pub notes: Vec<Note>,
     /// The most frequent errors of operations.
-    #[serde(default)]
     pub errors: Vec<ErrorCount>,
     /// Allowed behaviour that looks like a bug and occurred.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
@@ -316,7 +311,7 @@ impl RunVerdict {
         ended: Ended,
     ) -> RunVerdict {
         RunVerdict {
-            version: 1,
+            version: rashomon_core::format::VERSION,
             valid: Validity::Unknown,
             status: Status::Unknown,
             findings: Vec::new(),

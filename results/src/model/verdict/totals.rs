@@ -37,16 +37,16 @@ pub struct Totals {
     #[serde(default, rename = "first_ok_ns", skip_serializing_if = "Option::is_none")]
     pub first_ok: Option<Time>,
     /// When the time limit and the faults began to count, after the nodes had started.
-    #[serde(default, rename = "start_ns")]
+    #[serde(rename = "start_ns")]
     pub start: Time,
     /// How long the workload ran after `start`.
-    #[serde(default, rename = "tested_ns")]
+    #[serde(rename = "tested_ns")]
     pub tested: Time,
     /// The part of `tested` in which operations succeeded.
-    #[serde(default, rename = "served_ns")]
+    #[serde(rename = "served_ns")]
     pub served: Time,
     /// How long the system could settle before the final reads.
-    #[serde(default, rename = "settle_ns")]
+    #[serde(rename = "settle_ns")]
     pub settle: Time,
 }
 

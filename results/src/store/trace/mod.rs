@@ -16,7 +16,7 @@ use std::fs::{self, File};
 use std::io::{self, Read, Seek, SeekFrom, Write};
 use std::path::PathBuf;
 
-use rashomon_core::{History, Map, NodeId, Time, Trace, TraceEvent, Value};
+use rashomon_core::{History, Map, NodeId, Time, Trace, TraceEvent, Value, format};
 
 use super::redaction::write_redacted;
 use super::{RunFolder, StoreError, folder, journal};
@@ -24,7 +24,6 @@ use crate::RunVerdict;
 use crate::model::trails::Trails;
 use blocks::Block;
 
-const HEADER: &[u8] = b"{\"rashomon\":\"trace\",\"version\":1}\n";
 /// Maximum size of the trace of a finished run, in bytes.
 const MAX_FINISHED: u64 = 8 << 20;
 /// How many times larger a trace may be during its run.
@@ -35,6 +34,11 @@ const BLOCKS: u64 = 256;
 const MAX_LINE: usize = 64 << 10;
 /// Maximum number of moments of anomalies whose surroundings are kept first.
 const MAX_MOMENTS: usize = 16;
+
+/// The first line of a trace, with its line end.
+fn header() -> String {
+    format::header("trace") + "\n"
+}
 
 impl RunFolder {
     /// Starts `trace.jsonl`.
@@ -84,7 +88,7 @@ pub struct TraceWriter {
 impl TraceWriter {
     fn create(path: PathBuf, limit: u64) -> io::Result<TraceWriter> {
         let mut file = File::create_new(&path)?;
-        file.write_all(HEADER)?;
+        file.write_all(header().as_bytes())?;
         Ok(TraceWriter {
             path,
             file: Ok(file),
@@ -228,7 +232,7 @@ impl TraceWriter {
     /// Copies the blocks that are `kept`, and writes one gap for each series of others.
     fn copy(&mut self, kept: &[bool], new: &mut File) -> io::Result<()> {
         let mut old = File::open(&self.path)?;
-        io::copy(&mut (&old).take(HEADER.len() as u64), new)?;
+        io::copy(&mut (&old).take(header().len() as u64), new)?;
         let mut blocks = std::mem::take(&mut self.blocks).into_iter().zip(kept).peekable();
         while let Some((mut block, is_kept)) = blocks.next() {
             if *is_kept {

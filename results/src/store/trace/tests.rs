@@ -124,7 +124,7 @@ fn the_first_state_after_an_end_or_a_gap_is_full() {
 fn a_torn_last_line_is_ignored_and_other_damage_names_its_line() {
     let (_out, run, _) = start();
     let read = |rest: &str| {
-        fs::write(run.trace_file(), [HEADER, rest.as_bytes()].concat()).unwrap();
+        fs::write(run.trace_file(), header() + rest).unwrap();
         run.trace().map(|trace| trace.unwrap().events.len()).map_err(|error| error.to_string())
     };
     assert_eq!(read("{\"what\":\"healed\",\"at\":1,\"id\":0}\n{\"what"), Ok(1));

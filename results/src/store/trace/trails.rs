@@ -5,8 +5,8 @@ use std::io::{self, Read, Seek, SeekFrom};
 
 use rashomon_core::TraceEvent;
 
-use super::HEADER;
 use super::blocks::Block;
+use super::header;
 use crate::model::trails::{Follower, Trails};
 
 /// A line of the file that is on a trail.
@@ -29,7 +29,7 @@ pub(super) fn keep(
 ) -> io::Result<()> {
     let mut follower = Follower::new(trails);
     let mut shares: Vec<(VecDeque<Line>, usize)> = vec![Default::default(); trails.all.len()];
-    file.seek(SeekFrom::Start(HEADER.len() as u64))?;
+    file.seek(SeekFrom::Start(header().len() as u64))?;
     for (index, block) in blocks.iter().enumerate() {
         if !trails.all.iter().any(|trail| block.has_events_in(&trail.period)) {
             file.seek(SeekFrom::Current(block.bytes as i64))?;

@@ -45,7 +45,7 @@ pub(crate) fn run(arguments: &CompareArguments) -> Result<Exit, CommandError> {
     driver.shared.no_trace = !arguments.sim;
     let words = crate::input::words::shown().map(|word| plan::quoted(&word));
     let mut comparison = Comparison {
-        version: 1,
+        version: rashomon_core::format::VERSION,
         command: [plan::program()].into_iter().chain(words).collect::<Vec<_>>().join(" "),
         setup: design.setup,
         simulated: arguments.sim,

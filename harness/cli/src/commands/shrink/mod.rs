@@ -212,7 +212,7 @@ impl Summary {
     fn json(&self) -> Value {
         let plan = self.reduction.plan.as_ref();
         json!({
-            "version": 1,
+            "version": rashomon_core::format::VERSION,
             "finding": self.original.finding,
             "plan": plan.map(|_| self.file.display().to_string()),
             "sentence": plan.map(sentence),
