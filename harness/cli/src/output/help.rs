@@ -13,10 +13,6 @@ const TASKS: [(&str, &[&str]); 6] = [
     ("Get information", &["list", "docs", "doctor", "completions"]),
 ];
 
-/// The commands that a CI job needs. Only these keep their flags and results between versions.
-const STABLE: [&str; 7] = ["test", "explore", "sim", "check", "merge", "heal", "doctor"];
-const NOT_STABLE: &str = "Not stable: any version may change this command. See `rashomon docs stability`.";
-
 /// The help headings, each with the flags that appear under it unless they declare a heading themselves. They
 /// are assigned here because several commands define these flags separately.
 const HEADINGS: [(&str, &[&str]); 4] = [
@@ -61,7 +57,7 @@ const COMMON: [&str; 14] = [
     "sim",
 ];
 
-/// Lists the commands by task, and marks those that are not stable.
+/// Lists the commands by task.
 pub(crate) fn group_commands(program: Command) -> Command {
     let header = *program.get_styles().get_header();
     let mut template = "{about-with-newline}\n{usage-heading} {usage}\n".to_owned();
@@ -70,21 +66,10 @@ pub(crate) fn group_commands(program: Command) -> Command {
         for name in names {
             let about = program.find_subcommand(name).and_then(Command::get_about);
             let about = about.expect("every command has a description");
-            let mark = if STABLE.contains(name) { ' ' } else { '*' };
-            writeln!(template, "{mark} {name:<12} {about}").expect("writing to a string succeeds");
+            writeln!(template, "  {name:<12} {about}").expect("writing to a string succeeds");
         }
     }
-    program
-        .help_template(format!("{template}\n* {NOT_STABLE}\n\n{header}Options:{header:#}\n{{options}}"))
-        .mut_subcommands(mark_unless_stable)
-}
-
-fn mark_unless_stable(command: Command) -> Command {
-    if STABLE.contains(&command.get_name()) {
-        return command;
-    }
-    let about = command.get_long_about().or(command.get_about()).cloned().unwrap_or_default();
-    command.long_about(format!("{about}\n\n{NOT_STABLE}"))
+    program.help_template(format!("{template}\n{header}Options:{header:#}\n{{options}}"))
 }
 
 /// Groups or shortens the flags of a command that takes a plan. The other commands have few flags.
@@ -124,21 +109,6 @@ mod tests {
         }
         let help = program.render_help().to_string();
         assert!(help.lines().all(|line| line.chars().count() <= 100), "{help}");
-    }
-
-    #[test]
-    fn the_help_and_the_book_agree_on_the_stable_commands() {
-        let page = concat!(env!("CARGO_MANIFEST_DIR"), "/../../docs/reference/stability.md");
-        let page = std::fs::read_to_string(page).unwrap();
-        let promise = page.lines().find(|line| line.starts_with("| the commands ")).unwrap();
-        let mut program = Arguments::definition(false);
-        let overview = program.render_help().to_string();
-        for name in TASKS.into_iter().flat_map(|(_, names)| names) {
-            let is_stable = promise.contains(&format!("`{name}`"));
-            let help = program.find_subcommand_mut(name).unwrap().render_long_help().to_string();
-            assert_eq!(help.contains("Not stable"), !is_stable, "{help}");
-            assert_eq!(overview.contains(&format!("* {name} ")), !is_stable, "{name}: {overview}");
-        }
     }
 
     #[test]
