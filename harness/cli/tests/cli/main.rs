@@ -45,4 +45,5 @@ mod tools;
 mod trace;
 mod trials;
 mod values;
+mod versions;
 mod word_count;
