@@ -17,8 +17,9 @@ use super::page::with_code;
 use super::transactions::{self, Cycle};
 use super::{Parts, stepper, swimlanes};
 
-/// Maximum number of operations drawn and listed per anomaly.
+/// The number of operations drawn and listed per anomaly, and the maximum if its explanation needs more.
 const OPS: usize = 24;
+const MAX_OPS: usize = 32;
 
 /// Maximum size of the evidence shown, in bytes.
 const EVIDENCE: usize = 12_000;
@@ -55,7 +56,8 @@ fn one(group: &Group<'_>, parts: &Parts<'_>, spans: &[FaultSpan], trails: &Trail
     let cycle = Cycle::of(anomaly);
     let core = core(parts, anomaly, cycle.as_ref());
     let impossible = describe::impossible(anomaly, &core);
-    let shown = shown(&core, &impossible);
+    let mut shown = describe::essential(anomaly, &core, &impossible, OPS);
+    shown.drain(..shown.len().saturating_sub(MAX_OPS));
     let marked = transactions::marked(anomaly, parts.history, &impossible);
     let link = |subject: &Subject, text: Markup| {
         Some(stepper::trail_link(trails.position(subject)?, trail_start(subject, &core)?, &text))
@@ -234,15 +236,6 @@ fn ruled_out(anomaly: &Anomaly) -> Markup {
             p.hint { "This rules out " b { (levels.join(", ")) } " and every stronger level." }
         }
     }
-}
-
-/// The operations that are drawn: all if they are few, otherwise the last ones and those with impossible
-/// results.
-fn shown<'a>(core: &[Pair<'a>], impossible: &[u64]) -> Vec<Pair<'a>> {
-    let spare = core.len().saturating_sub(OPS);
-    let is_kept =
-        |(number, (invoke, _)): &(usize, &Pair<'a>)| *number >= spare || impossible.contains(&invoke.index);
-    core.iter().enumerate().filter(is_kept).map(|(_, pair)| *pair).take(OPS + OPS / 3).collect()
 }
 
 /// Describes the arrows of the drawing as text.

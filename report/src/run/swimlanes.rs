@@ -26,6 +26,7 @@ const BAND: f64 = 20.0;
 const TAIL: f64 = 46.0;
 const FOOT: f64 = 26.0;
 const LETTER: f64 = 7.4;
+const SMALL_LETTER: f64 = 6.4;
 
 /// Minimum and maximum distance between two columns.
 const NARROWEST: f64 = 84.0;
@@ -36,6 +37,9 @@ const USUAL: f64 = 1090.0;
 
 /// Maximum length of a label in a box, in characters. The table below has the full text.
 const LABEL: usize = 28;
+
+/// Maximum length of the name of a node, in characters.
+const NODE: usize = 18;
 
 /// Maximum number of faults drawn.
 const FAULTS: usize = 6;
@@ -61,7 +65,7 @@ struct Columns {
 }
 
 impl Columns {
-    fn new(pairs: &[Pair<'_>], cycle: Option<&Cycle>) -> Columns {
+    fn new(pairs: &[Pair<'_>], impossible: &[u64], cycle: Option<&Cycle>) -> Columns {
         let mut times: BTreeMap<u64, Time> = BTreeMap::new();
         for (invoke, completion) in pairs {
             times.insert(invoke.index, invoke.time);
@@ -79,6 +83,8 @@ impl Columns {
             let first = of[&invoke.index];
             let last = completion.map_or(of.len(), |op| of[&op.index]).max(first + 1);
             let needed = label(invoke, *completion, cycle).chars().count() as f64 * LETTER + 26.0;
+            let note = note((invoke, *completion), impossible.contains(&invoke.index));
+            let needed = needed.max(note.chars().count() as f64 * SMALL_LETTER + 12.0);
             let missing = needed - distances[first..last].iter().sum::<f64>();
             if missing > 0.0 {
                 let each = missing / (last - first) as f64;
@@ -124,6 +130,13 @@ fn label(invoke: &Op, completion: Option<&Op>, cycle: Option<&Cycle>) -> String 
     describe::shortened(&format!("{action} → {result}"), LABEL)
 }
 
+/// The line below the label: the index of an operation, and the node that answered it.
+fn note(pair: Pair<'_>, is_impossible: bool) -> String {
+    let node = describe::node(pair).map(|node| format!(" on {}", describe::shortened(node, NODE)));
+    let mark = if is_impossible { " · impossible" } else { "" };
+    format!("op {}{}{mark}", pair.0.index, node.unwrap_or_default())
+}
+
 pub(crate) fn draw(
     pairs: &[Pair<'_>],
     impossible: &[u64],
@@ -132,7 +145,7 @@ pub(crate) fn draw(
     parts: &Parts<'_>,
 ) -> Markup {
     let cycle = Cycle::of(anomaly);
-    let columns = Columns::new(pairs, cycle.as_ref());
+    let columns = Columns::new(pairs, impossible, cycle.as_ref());
     let faults = Blame::of(anomaly).map_or_else(|| active(pairs, spans), |blame| suspects(&blame, spans));
     let top = 8.0 + faults.len() as f64 * BAND;
     let (lanes, placed) = place(pairs, &columns, cycle.as_ref(), parts);
@@ -201,7 +214,7 @@ fn process_name(process: Process) -> String {
     }
 }
 
-/// The lanes, which are processes with their nodes, and every operation on its lane.
+/// The lanes, and every operation on its lane. A lane is a process, with its node if it has used only one.
 fn place<'a>(
     pairs: &[Pair<'a>],
     columns: &Columns,
@@ -211,14 +224,16 @@ fn place<'a>(
     let with_role = |node: &str| {
         let role = node.parse().ok().and_then(|node: NodeId| parts.role(node));
         let text = role.map_or_else(|| node.to_owned(), |role| format!("{node} {role}"));
-        describe::shortened(&text, 18)
+        describe::shortened(&text, NODE)
     };
     let mut lanes: Vec<(Process, String)> = Vec::new();
     let mut placed = Vec::new();
     for (invoke, completion) in pairs {
         let lane = lanes.iter().position(|(process, _)| *process == invoke.process).unwrap_or_else(|| {
-            lanes
-                .push((invoke.process, with_role(describe::node((invoke, *completion)).unwrap_or_default())));
+            let node = describe::node((invoke, *completion));
+            let mut own = pairs.iter().filter(|(other, _)| other.process == invoke.process);
+            let node = node.filter(|_| own.all(|pair| describe::node(*pair) == node));
+            lanes.push((invoke.process, with_role(node.unwrap_or_default())));
             lanes.len() - 1
         });
         let left = columns.xs[columns.of[&invoke.index]];
@@ -286,14 +301,10 @@ fn operation(
     let (y, width) = (middle - BOX / 2.0, op.right - op.left);
     let centre = op.left + width / 2.0;
     let then = order.and_then(|order| order.after(op.invoke.index));
-    let note = match (&then, is_impossible) {
-        (_, true) => format!("op {} · impossible", op.invoke.index),
-        (Some(state), false) => format!("op {} · then {state}", op.invoke.index),
-        (None, false) => format!("op {}", op.invoke.index),
-    };
+    let note = note((op.invoke, op.completion), is_impossible);
+    let with_state = then.filter(|_| !is_impossible).map(|state| format!("{note} · then {state}"));
     // A state that does not fit is in the tooltip and in the list below.
-    let fits = note.chars().count() as f64 * 6.4 < width;
-    let note = if fits || is_impossible { note } else { format!("op {}", op.invoke.index) };
+    let note = with_state.filter(|text| text.chars().count() as f64 * SMALL_LETTER < width).unwrap_or(note);
     let refused = order.and_then(|order| order.refused(op.invoke.index));
     html! {
         g class={ "op " (outcome) @if is_impossible { " impossible" } } {

@@ -133,7 +133,7 @@ fn the_longest_order_is_in_the_drawing_and_in_the_list() {
     for text in [
         "; the state after it: 1</title>",
         "; the state before it: 1; it needs &lt;b&gt;, and the state is 1</title>",
-        "op 0 · then 1",
+        "op 0 on n1 · then 1",
         "the initial state is <b>nil</b>",
         ": the state is then <b>1</b>",
         " cannot follow: it needs &lt;b&gt;, and the state is 1",

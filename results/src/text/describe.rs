@@ -95,7 +95,7 @@ pub fn lines(text: &str, longest: usize) -> String {
     out
 }
 
-/// Formats a value compactly: `nil`, `5`, `"x"`, `[1 2]`.
+/// Formats a value compactly: `nil`, `5`, `"5"`, `x`, `[1 2]`.
 pub fn value(value: &Value) -> String {
     let mut out = String::new();
     write_value(&mut out, value, 0);
@@ -132,9 +132,9 @@ fn write_value(out: &mut String, value: &Value, depth: usize) {
             out.push('}');
         }
         Value::String(text) => {
-            // A plain word needs no quotes.
+            // A plain word needs no quotes, unless it looks like a value of another type.
             let word = !text.is_empty() && text.chars().all(|c| c.is_alphanumeric() || "-_.:".contains(c));
-            if word {
+            if word && text.parse::<f64>().is_err() && !["nil", "null", "true", "false"].contains(&&**text) {
                 out.push_str(text);
             } else {
                 let _ = write!(out, "{value}");
@@ -223,8 +223,27 @@ pub(crate) fn keys(anomaly: &Anomaly) -> impl Iterator<Item = &str> {
     anomaly.key.as_deref().into_iter().chain(edges.filter_map(|edge| edge.get("key")?.as_str()))
 }
 
+/// At most `limit` operations of `core`, or more if a reader needs more: those that are `impossible`, their
+/// writers, and those that the explanation names. The others are the last ones, or the first of a cycle.
+pub fn essential<'a>(
+    anomaly: &Anomaly,
+    core: &[Pair<'a>],
+    impossible: &[u64],
+    limit: usize,
+) -> Vec<Pair<'a>> {
+    let writers = anomaly.details.get("writers").and_then(Value::as_array).into_iter().flatten();
+    let mut needed: Vec<u64> = writers.filter_map(Value::as_u64).collect();
+    needed.extend(cited(anomaly).iter().chain(impossible));
+    let (mut kept, others): (Vec<Pair<'a>>, Vec<Pair<'a>>) =
+        core.iter().partition(|(invoke, _)| needed.contains(&invoke.index));
+    let room = limit.saturating_sub(kept.len()).min(others.len());
+    kept.extend(if impossible.is_empty() { &others[..room] } else { &others[others.len() - room..] });
+    kept.sort_by_key(|(invoke, _)| invoke.index);
+    kept
+}
+
 /// The invocations that the explanation of an anomaly names, as in `op 7` or `events 7-9`.
-pub(crate) fn cited(anomaly: &Anomaly) -> Vec<u64> {
+fn cited(anomaly: &Anomaly) -> Vec<u64> {
     let shown = format!("{:.LONGEST_EVIDENCE$}", anomaly.because);
     let words: Vec<&str> = shown.split(|c: char| !c.is_alphanumeric()).collect();
     let named = words.windows(2).filter(|pair| ["op", "event", "events"].contains(&pair[0]));
@@ -257,11 +276,12 @@ pub fn core<'a>(history: &'a History, anomaly: &Anomaly) -> Vec<Pair<'a>> {
 
 /// The invocations of the operations in `core` whose results are impossible, given the other operations.
 ///
-/// A checker may name these operations as `illegal` in the details of its anomaly. Otherwise this returns the
-/// last operation of `core` that ended `ok`: `core` is a minimal contradiction, so the others would be
+/// A checker may name these operations, or none, as `illegal` in the details of its anomaly. Otherwise this
+/// returns the last operation of `core` that ended `ok`: `core` is a minimal contradiction, so the others would be
 /// consistent without it. For a cycle it returns none, because no operation is more at fault than the others.
 pub fn impossible(anomaly: &Anomaly, core: &[Pair<'_>]) -> Vec<u64> {
     let named: Vec<u64> = match anomaly.details.get("illegal") {
+        Some(Value::Array(items)) if items.is_empty() => return Vec::new(),
         Some(Value::Array(items)) => items.iter().filter_map(Value::as_u64).collect(),
         Some(other) => other.as_u64().into_iter().collect(),
         None => Vec::new(),
@@ -398,6 +418,8 @@ mod tests {
     fn values_are_short_and_unambiguous() {
         assert_eq!(value(&json!(null)), "nil");
         assert_eq!(value(&json!([1, [2, "x"], "two words"])), "[1 [2 x] \"two words\"]");
+        let lookalikes = json!([1, "1", "-2.5", null, "nil", true, "true", "1a"]);
+        assert_eq!(value(&lookalikes), r#"[1 "1" "-2.5" nil "nil" true "true" 1a]"#);
         assert_eq!(value(&json!({"a": 1, "b": null})), "{a 1, b nil}");
         let many: Vec<u32> = (0..500).collect();
         assert_eq!(value(&json!(many)), "[0 1 2 3 4 ..490 more.. 495 496 497 498 499]");
@@ -438,6 +460,26 @@ mod tests {
             assert!(text.contains("[r 104 nil] ..5 more.. [r 110 nil] ..4 more.. [r 115 nil]"), "{text}");
         }
         assert_eq!(cited(&cycle), [2, 3, 17]);
+    }
+
+    #[test]
+    fn of_many_operations_those_near_the_culprit_are_shown_with_its_writers() {
+        let ops: Vec<Op> =
+            (0..20).map(|index| Op { index, ..op(Kind::Invoke, "read", Value::Null) }).collect();
+        let core: Vec<Pair<'_>> = ops.iter().map(|invoke| (invoke, None)).collect();
+        let mut anomaly = Anomaly::new("stale-read", "op 5 says so", vec![]);
+        anomaly.details.insert("writers".to_owned(), json!([2]));
+        let shown = essential(&anomaly, &core, &[19], 5);
+        assert_eq!(shown.iter().map(|(invoke, _)| invoke.index).collect::<Vec<_>>(), [2, 5, 17, 18, 19]);
+    }
+
+    #[test]
+    fn a_checker_may_say_that_no_result_is_known_to_be_impossible() {
+        let [invoke, ok] = [Kind::Invoke, Kind::Ok].map(|kind| op(kind, "read", Value::Null));
+        let mut anomaly = Anomaly::new("nonlinearizable", "", vec![]);
+        assert_eq!(impossible(&anomaly, &[(&invoke, Some(&ok))]), [0]);
+        anomaly.details.insert("illegal".to_owned(), json!([]));
+        assert!(impossible(&anomaly, &[(&invoke, Some(&ok))]).is_empty());
     }
 
     #[test]

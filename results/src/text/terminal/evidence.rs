@@ -165,13 +165,7 @@ impl Page {
             ("operation", Align::Left),
         ]);
         let limit = if self.is_verbose { MAX_EVENTS } else { MAX_EVENTS / 2 };
-        let needed = [describe::cited(anomaly), impossible.clone()].concat();
-        let kept: Vec<_> = core
-            .iter()
-            .enumerate()
-            .filter(|(position, (invoke, _))| *position < limit - 1 || needed.contains(&invoke.index))
-            .map(|(_, pair)| pair)
-            .collect();
+        let kept = describe::essential(anomaly, &core, &impossible, limit);
         for (invoke, completion) in &kept {
             let is_marked = impossible.contains(&invoke.index);
             let node = describe::node((invoke, *completion));
