@@ -15,6 +15,9 @@ use crate::{Budget, Checker};
 /// Maximum number of anomalies per name that a verdict describes. The rest are only counted.
 pub(crate) const MAX_DESCRIBED: usize = 8;
 
+/// Checkers go key by key, and not in the order of time. So the earliest anomalies are chosen among this many.
+const MAX_CANDIDATES: usize = 1000;
+
 /// Maximum number of operations that one anomaly cites.
 const MAX_CITED: usize = 100;
 /// Maximum number of characters of an explanation.
@@ -66,7 +69,7 @@ pub(crate) fn invalid(checker: &str, anomaly: Anomaly) -> Verdict {
     Verdict::invalid(checker, summary, vec![anomaly])
 }
 
-/// The anomalies of a history: a count per name, and descriptions of the first few.
+/// The anomalies of a history: a count per name, and descriptions of the earliest ones.
 #[derive(Debug, Default)]
 pub(crate) struct Anomalies {
     /// How many anomalies of each name are described; `None` means [`MAX_DESCRIBED`].
@@ -84,13 +87,18 @@ impl Anomalies {
         Anomalies { limit, ..Anomalies::default() }
     }
 
-    /// Counts an anomaly. Calls `describe` unless the limit of descriptions for `name` is reached.
+    /// Counts an anomaly. Calls `describe` unless there are enough descriptions for `name`.
     pub(crate) fn add(&mut self, name: &'static str, describe: impl FnOnce() -> Anomaly) {
         let (count, described) = self.by_name.entry(name).or_default();
         *count += 1;
-        if described.len() < self.limit.unwrap_or(MAX_DESCRIBED) {
+        if described.len() < self.limit.unwrap_or(MAX_DESCRIBED).max(MAX_CANDIDATES) {
             described.push(describe());
         }
+    }
+
+    /// Records all anomalies of a name: their number, and the descriptions of some.
+    pub(crate) fn set(&mut self, name: &'static str, count: usize, described: Vec<Anomaly>) {
+        self.by_name.insert(name, (count, described));
     }
 
     /// Counts an [`anomaly`] that these operations show.
@@ -117,7 +125,11 @@ impl Anomalies {
         let rank = |name: &str| order.iter().position(|other| *other == name).unwrap_or(order.len());
         let mut named: Vec<_> = self.by_name.into_iter().collect();
         named.order_by(|(name, _)| rank(name));
-        let anomalies: Vec<Anomaly> = named.into_iter().flat_map(|(_, (_, described))| described).collect();
+        let earliest = |(_, (_, mut described)): (_, (usize, Vec<Anomaly>))| {
+            described.order_by(position);
+            described.into_iter().take(self.limit.unwrap_or(MAX_DESCRIBED))
+        };
+        let anomalies: Vec<Anomaly> = named.into_iter().flat_map(earliest).collect();
         let first = anomalies.first()?;
         let summary = format!("{}: {}; {}; {facts}", first.name, first.because, listed.join(", "));
         Some(Verdict::invalid(checker, summary, anomalies).with_stat("anomalies", counts))
@@ -182,6 +194,17 @@ pub(crate) fn anomaly(
     }
 }
 
+/// The invocation index of the operation whose result is impossible, if an anomaly names one.
+pub(crate) fn culprit(anomaly: &Anomaly) -> Option<u64> {
+    let named = anomaly.details.get("illegal")?;
+    named.as_u64().or_else(|| named[0].as_u64())
+}
+
+/// Where an anomaly shows in the history: at its culprit, or else at its last event.
+pub(crate) fn position(anomaly: &Anomaly) -> u64 {
+    culprit(anomaly).or(anomaly.events.last().copied()).unwrap_or(u64::MAX)
+}
+
 /// The index of the operation's completion, or `u64::MAX` if it has none.
 pub(crate) fn completed(pair: &Pair<'_>) -> u64 {
     pair.completion.map_or(u64::MAX, |op| op.index)
@@ -190,10 +213,10 @@ pub(crate) fn completed(pair: &Pair<'_>) -> u64 {
 /// Checks a read that shows the value of `write`. If that write failed, or began only after the read had
 /// ended, returns the name of the anomaly and the reason.
 pub(crate) fn impossible_read(read: &Pair<'_>, write: &Pair<'_>) -> Option<(&'static str, &'static str)> {
-    if write.outcome() == Kind::Fail {
-        return Some(("G1a", "failed"));
+    if write.invoke.index > completed(read) {
+        return Some(("future-read", "began only later"));
     }
-    (write.invoke.index > completed(read)).then_some(("future-read", "began only later"))
+    (write.outcome() == Kind::Fail).then_some(("G1a", "failed"))
 }
 
 /// Which reads show a value that is written once and then stays, such as an element of a set.
@@ -206,6 +229,8 @@ pub(crate) struct Visibility<'h> {
     pub(crate) last_shown: Option<Pair<'h>>,
     /// The last read that misses the value and began after `known` completed.
     pub(crate) last_missing: Option<Pair<'h>>,
+    /// The first such read. If the value is lost, the first that began after `last_shown` completed.
+    pub(crate) first_missing: Option<Pair<'h>>,
 }
 
 impl<'h> Visibility<'h> {
@@ -227,11 +252,15 @@ impl<'h> Visibility<'h> {
             }
             end -= 1;
         }
-        Visibility {
-            known,
-            last_shown: showing().max_by_key(completed),
-            last_missing: (end > later).then(|| reads[end - 1]),
-        }
+        let last_shown = showing().max_by_key(completed);
+        let last_missing = (end > later).then(|| reads[end - 1]);
+        let visibility = Visibility { known, last_shown, last_missing, first_missing: None };
+        let first = match last_shown.filter(|_| visibility.is_lost()) {
+            Some(last) => reads.partition_point(|read| read.invoke.index < completed(&last)).max(later),
+            None => later,
+        };
+        let first_missing = (first..end).find(|place| shown.binary_search(&(*place as u32)).is_err());
+        Visibility { first_missing: first_missing.map(|place| reads[place]), ..visibility }
     }
 
     /// Whether the value was known, then missing, and never shown again.

@@ -3,6 +3,7 @@
 use rashomon_core::{History, Kind, Op, Validity, Value, Verdict};
 use thiserror::Error;
 
+use crate::anomalies::culprit;
 use crate::formats::{Format, Preview, Recording};
 use crate::isolation::Level;
 use crate::registry::{Setup, checkers, find};
@@ -77,7 +78,7 @@ pub fn suggest_initial(
 ) -> Verdict {
     if verdict.valid == Validity::Invalid
         && question.initial.is_none()
-        && let Some(value) = possible_initial(history)
+        && let Some(value) = possible_initial(&verdict, history)
         && check(&Question { initial: Some(value.clone()), ..question.clone() })
             .is_some_and(|verdict| verdict.valid == Validity::Valid)
     {
@@ -88,15 +89,28 @@ pub fn suggest_initial(
     verdict
 }
 
-/// A candidate initial value: the result of the first read, if no operation had begun to write that value.
-fn possible_initial(history: &History) -> Option<&Value> {
-    let place = history.ops().iter().position(|op| op.kind == Kind::Ok && op.f == "read")?;
-    let value = &history.ops()[place].value;
-    let writes = |op: &Op| {
-        let is_cas_to_it = || op.value.as_array().is_some_and(|pair| pair.contains(value));
-        op.kind == Kind::Invoke && (op.value == *value || is_cas_to_it())
+/// A candidate initial value: the value that the culprit has found, if no operation on its key had begun to
+/// write that value.
+fn possible_initial<'a>(verdict: &'a Verdict, history: &'a History) -> Option<&'a Value> {
+    let anomaly = verdict.anomalies.first()?;
+    let invoke = history.op(culprit(anomaly)?)?;
+    let completion = history.partner_of(invoke)?;
+    let value = match (invoke.f.as_str(), anomaly.details.get("marks").and_then(Value::as_array)) {
+        (_, Some(marks)) if ["garbage-read", "future-read"].contains(&&*anomaly.name) => {
+            &marks.last()?["value"]
+        }
+        ("read", None) => &completion.value,
+        ("cas", None) => &invoke.value[0],
+        _ => return None,
     };
-    (!value.is_null() && !history.ops()[..place].iter().any(writes)).then_some(value)
+    let writes = |op: &Op| {
+        op.kind == Kind::Invoke
+            && op.key == invoke.key
+            && op.f != "txn"
+            && [&op.value, &op.value[1]].contains(&value)
+    };
+    let mut earlier = history.ops().iter().take_while(|op| op.index < completion.index);
+    (!value.is_null() && !earlier.any(writes)).then_some(value)
 }
 
 /// Describes the assumptions of a verdict: the file's format, the checker, the initial value, and the number

@@ -7,6 +7,7 @@ use rashomon_core::history::Pair;
 use rashomon_core::{Cause, History, Op, Validity, Value, Verdict};
 use rustc_hash::FxHashMap;
 
+use crate::anomalies::position;
 use crate::archive::Archive;
 use crate::recorder::{Recorder, RecorderStream};
 use crate::sort::OrderBy;
@@ -106,15 +107,19 @@ struct Parts<'c> {
 }
 
 impl Parts<'_> {
-    /// Whether the remaining keys can be skipped, because an earlier batch of keys is invalid or cannot be
-    /// checked. A checker that counts its anomalies continues anyway, so that its counts are complete.
+    /// Whether the remaining keys can be skipped, because an earlier batch of keys cannot be checked.
     fn is_decided(&self) -> bool {
-        self.verdicts.iter().any(|verdict| !is_vacuous(verdict) && !verdict.stats.contains_key("anomalies"))
+        self.verdicts.iter().any(|verdict| verdict.valid == Validity::Unknown && !is_vacuous(verdict))
     }
 
-    /// Adds all events of a key.
+    /// Adds all events of a key. A checker that reports only its first anomaly needs no key that begins later.
     fn add(&mut self, events: Vec<Op>) {
         self.keys += 1;
+        let first = self.verdicts.iter().filter(|verdict| !counts_anomalies(verdict));
+        let last = first.flat_map(|verdict| &verdict.anomalies).flat_map(|anomaly| &anomaly.events).max();
+        if last.is_some_and(|last| events.iter().all(|op| op.index > *last)) {
+            return;
+        }
         self.complete.extend(events);
         if self.complete.len() >= BATCH {
             self.check();
@@ -131,7 +136,12 @@ impl Parts<'_> {
         self.operations += verdict.stats.get("operations").and_then(Value::as_u64).unwrap_or(0);
         match (verdict.valid, self.verdicts.iter_mut().find(|first| first.valid == Validity::Invalid)) {
             (Validity::Valid, _) => self.has_valid_part = true,
-            (Validity::Invalid, Some(first)) => *first = merged(first, &verdict),
+            (Validity::Invalid, Some(first)) if counts_anomalies(first) => *first = merged(first, &verdict),
+            (Validity::Invalid, Some(first)) => {
+                if verdict.anomalies.first().map(position) < first.anomalies.first().map(position) {
+                    *first = verdict;
+                }
+            }
             (Validity::Invalid | Validity::Unknown, _) => self.verdicts.push(verdict),
         }
     }
@@ -168,6 +178,10 @@ fn merged(first: &Verdict, next: &Verdict) -> Verdict {
     let anomalies: Vec<_> = first.anomalies.iter().chain(new).cloned().collect();
     let summary = format!("{}: {}", anomalies[0].name, anomalies[0].because);
     Verdict::invalid(&first.checker, summary, anomalies).with_stat("anomalies", Value::from_iter(counts))
+}
+
+fn counts_anomalies(verdict: &Verdict) -> bool {
+    verdict.stats.contains_key("anomalies")
 }
 
 fn is_vacuous(verdict: &Verdict) -> bool {
@@ -215,6 +229,16 @@ mod tests {
     fn the_anomalies_of_all_parts_are_counted() {
         let text = history(7).replace("write", "dequeue").replace("read", "dequeue");
         assert_eq!(checked("unordered-queue", &text).stats["anomalies"]["phantom-dequeue"], 90_001);
+    }
+
+    #[test]
+    fn the_first_wrong_result_is_shown_although_its_key_ends_last() {
+        let read = |text: String, key: u64| {
+            let write = format!(r#""f":"write","value":{},"key":"{key}""#, 100_000 + key);
+            text.replace(&write, &format!(r#""f":"read","value":-1,"key":"{key}""#))
+        };
+        let verdict = checked("register", &read(read(history(200_007), 7), 8));
+        assert_eq!(verdict.anomalies[0].key.as_deref(), Some("7"));
     }
 
     #[test]

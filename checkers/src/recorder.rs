@@ -257,15 +257,13 @@ impl Findings {
             .map_err(|error| format!("cannot read the operations of an anomaly again: {error}"))?;
         let mut anomalies = Anomalies::describing(self.limit);
         for (name, (count, findings)) in self.by_name {
-            let mut described = findings.into_iter().map(|Finding { because, calls, key, details }| {
+            let described = findings.into_iter().map(|Finding { because, calls, key, details }| {
                 let ops = calls.into_iter().map(|call| excerpt.pair(call)).collect();
                 let mut anomaly = anomaly(name, because, ops, details);
                 anomaly.key = anomaly.key.or(key);
                 anomaly
             });
-            for _ in 0..count {
-                anomalies.add(name, || described.next().expect("as many are described as are shown"));
-            }
+            anomalies.set(name, count, described.collect());
         }
         Ok(anomalies)
     }

@@ -235,7 +235,7 @@ impl<'h> TransferHistory<'h> {
         }
         let acknowledged = request.filter(|_| outcome == Some(Kind::Ok));
         let visibility = Visibility::new(acknowledged.into_iter(), reads, &self.shown);
-        if let Visibility { known: Some(known), last_shown, last_missing: Some(missing), .. } = visibility
+        if let Visibility { known: Some(known), last_shown, first_missing: Some(missing), .. } = visibility
             && visibility.is_lost()
         {
             let reason = match known.invoke.f.as_str() {
@@ -249,7 +249,7 @@ impl<'h> TransferHistory<'h> {
                 reader(&missing)
             );
             let name = if acknowledged.is_some() { "lost-commit" } else { "reversed-decision" };
-            add(name, &[Some(known), last_shown, Some(missing)], because);
+            add(name, &[request, Some(known), last_shown, Some(missing)], because);
         }
     }
 }

@@ -117,7 +117,9 @@ impl RemoteModel {
 
     /// Tries to reduce the violation in `verdict` to a minimal set of operations that contradict each other.
     fn explain(&self, verdict: &Verdict, history: &History, budget: &Budget<'_>) -> Option<Verdict> {
-        let (key, end) = (&verdict.anomalies.first()?.key, verdict.stats.get("farthest")?.as_u64()?);
+        let anomaly = verdict.anomalies.first()?;
+        let culprit = history.op(anomaly.details.get("illegal")?.as_u64()?)?;
+        let (key, end) = (&anomaly.key, history.partner_of(culprit)?.index);
         let prefix = History::new(history.ops().get(..=end as usize)?.to_vec()).ok()?;
         let mut actions = (*self.actions).clone();
         actions.retain(|index, _| prefix.op(*index).is_some_and(|op| op.key == *key));

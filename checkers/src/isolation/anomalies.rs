@@ -93,11 +93,23 @@ impl Reporter<'_> {
         if writer.is_some_and(|writer| self.transactions.outcome(writer) != Kind::Fail) {
             return;
         }
-        findings.add_marked(if writer.is_some() { "G1a" } else { "garbage-read" }, || {
+        // A transaction that began after the read had ended is not the source of the value.
+        let is_later = |writer: u32| {
+            self.transactions
+                .get(reader())
+                .completion
+                .is_some_and(|end| end < self.transactions.get(writer).invoke)
+        };
+        let (name, fate) = match writer {
+            None => ("garbage-read", ""),
+            Some(writer) if is_later(writer) => ("future-read", "began only later, and failed"),
+            Some(_) => ("G1a", "failed"),
+        };
+        findings.add_marked(name, || {
             let (reader, key) = (reader(), self.interner.show_key(key));
             let reason = match writer {
                 None => "no transaction wrote it".to_owned(),
-                Some(writer) => format!("{}, which wrote it, failed", self.describe(writer)),
+                Some(writer) => format!("{}, which wrote it, {fate}", self.describe(writer)),
             };
             let shown = self.interner.show_value(value);
             let because = format!("{} read {shown} from key {key}, but {reason}", self.describe(reader));

@@ -166,7 +166,7 @@ impl Interner {
 
     /// The value with this number, as text.
     pub(crate) fn show_value(&self, value: u32) -> String {
-        text(self.get_value(value))
+        self.get_value(value).to_string()
     }
 
     /// The value of a register as text. `None` is the initial value.

@@ -2,13 +2,13 @@
 
 use std::collections::BTreeMap;
 
-use rashomon_core::{Anomaly, History, HistoryError, Verdict};
+use rashomon_core::{History, HistoryError, Verdict};
 use serde_json::json;
 
-use super::details::{context, details, longest_order};
-use super::explain::{explain, two_holders};
+use super::evidence::anomaly;
 use super::key_history::KeyHistory;
-use super::minimal_core::{self, Core, ProofBudget};
+use super::minimal_core::ProofBudget;
+use super::prefix::{self, Prefix};
 use super::recording::Recording;
 use super::solver::{KeyResult, OutOfBudget, Solution, solve};
 use super::witness::Replay;
@@ -26,10 +26,11 @@ const NAMED: usize = 8;
 ///
 /// - *Valid*: every key has an order, which was replayed step by step.
 /// - *Invalid*: one key has no order. Two searches with different fingerprints confirmed that, or a monitor
-///   and a search. The anomaly's events are a minimal core: no order explains them, even if all other
-///   operations may take effect at any time or never. Its reason names them, and its details contain what a
-///   diagram needs. A lock with two holders is shown by their two acquires instead. For a model that does
-///   not [reduce cores](DataType::reduces_cores), the events lead up to the first impossible result.
+///   and a search. The anomaly shows the *culprit*: the operation whose result ends the shortest prefix of
+///   the history that has no order. Its events are a few operations up to the culprit that no order explains,
+///   and the writers of their values. Its details contain what a diagram needs. A lock with two holders is
+///   shown by their two acquires. For a model that does not [reduce cores](DataType::reduces_cores), the
+///   events are the last operations before the culprit.
 /// - *Unknown*: the budget ran out, the model does not support an operation, or no result could be wrong.
 #[derive(Clone, Debug)]
 pub struct Linearizable<M> {
@@ -82,7 +83,7 @@ pub(super) fn check(
     budget: &Budget<'_>,
 ) -> Verdict {
     let solution = solve(&mut keys, use_monitors, budget);
-    let checker = KeyChecker { name, archive, budget, replay };
+    let checker = KeyChecker { name, use_monitors, archive, budget, replay };
     let verdict = checker.verdict(&mut keys, &solution).unwrap_or_else(|error| {
         Verdict::unknown(name, format!("cannot read the operations that the verdict names again: {error}"))
     });
@@ -106,6 +107,7 @@ pub(super) fn check(
 
 struct KeyChecker<'a> {
     name: &'static str,
+    use_monitors: bool,
     archive: &'a dyn Archive,
     budget: &'a Budget<'a>,
     replay: &'a Replay<'a>,
@@ -113,32 +115,29 @@ struct KeyChecker<'a> {
 
 impl KeyChecker<'_> {
     fn verdict(&self, keys: &mut [KeyHistory], solution: &Solution) -> Result<Verdict, HistoryError> {
-        let budget = ProofBudget::after(solution.configurations, self.budget);
-        for (result, history) in solution.results.iter().zip(keys.iter_mut()) {
-            let core = match result {
-                KeyResult::NoOrder(farthest) => minimal_core::from_search(history, farthest, &budget),
-                KeyResult::Conflict(conflict) => minimal_core::from_conflict(history, conflict, &budget),
+        for (key, (result, history)) in solution.results.iter().zip(keys.iter_mut()).enumerate() {
+            let size = history.operations.len();
+            let found = match result {
+                KeyResult::NoOrder(farthest) => {
+                    let budget =
+                        ProofBudget::after(solution.configurations, self.budget).with_search_of(size);
+                    prefix::after_search(history, farthest, &budget)
+                }
+                KeyResult::Conflict(conflict) => {
+                    prefix::after_monitor(history, conflict, &ProofBudget::for_culprit(size, self.budget))
+                }
                 KeyResult::Order(_) | KeyResult::Undecided { .. } => continue,
             };
-            return match core {
-                Ok(Some(core)) => {
-                    let anomaly = anomaly(self.archive, history, &core)?;
-                    let key = prefix(self.name, history.key.as_deref());
-                    let summary = format!("{key}{}: {}", anomaly.name, anomaly.because);
-                    let verdict = Verdict::invalid(self.name, summary, vec![anomaly]);
-                    Ok(match core.first_impossible() {
-                        Some(op) => verdict.with_stat("farthest", history.operations[op].ret),
-                        None => verdict,
-                    })
-                }
-                Ok(None) => {
-                    self.unknown(keys, solution, "two algorithms disagree about a key".to_owned().into())
-                }
+            let invalid = match found {
+                Ok(Some(found)) => self.invalid(keys, solution, key, found)?,
+                Ok(None) => None,
                 Err(out_of_budget) => {
                     let cause = out_of_budget.cause().map(|text| text + " before a violation was confirmed");
-                    self.unknown(keys, solution, cause)
+                    return self.unknown(keys, solution, cause);
                 }
             };
+            let disagreement = || "two algorithms disagree about a key".to_owned().into();
+            return invalid.map_or_else(|| self.unknown(keys, solution, disagreement()), Ok);
         }
         if let Some(cause) = solution.out_of_budget.map(OutOfBudget::cause) {
             return self.unknown(keys, solution, cause);
@@ -166,6 +165,42 @@ impl KeyChecker<'_> {
             }
             Err(reason) => Verdict::unknown(self.name, format!("the order found is wrong: {reason}")),
         })
+    }
+
+    /// Builds the verdict after the key with the index `first` has shown this prefix. It is about another key
+    /// if that has an earlier culprit. `None` if two algorithms disagree.
+    fn invalid(
+        &self,
+        keys: &mut [KeyHistory],
+        solution: &Solution,
+        first: usize,
+        found: Prefix,
+    ) -> Result<Option<Verdict>, HistoryError> {
+        let is_open = |key: &usize| *key != first && !matches!(solution.results[*key], KeyResult::Order(_));
+        let others: Vec<usize> = (0..keys.len()).filter(is_open).collect();
+        let size = others.iter().map(|key| keys[*key].called_before(found.end)).sum();
+        let budget = ProofBudget::for_culprit(size, self.budget);
+        let (mut key, mut is_first, mut found) = (first, found.is_shortest, found);
+        for other in others {
+            match prefix::before(&mut keys[other], found.end - 1, self.use_monitors, &budget) {
+                Ok(None) => {}
+                Ok(Some(earlier)) if earlier.is_shortest || earlier.conflict.is_some() => {
+                    is_first &= earlier.is_shortest;
+                    (key, found) = (other, earlier);
+                }
+                Ok(Some(_)) | Err(_) => is_first = false,
+            }
+        }
+        let stuck = match &solution.results[key] {
+            KeyResult::NoOrder(farthest) => Some(farthest),
+            _ => None,
+        };
+        let budget = ProofBudget::after(solution.configurations, self.budget);
+        Ok(anomaly(self.archive, &mut keys[key], &found, stuck, &budget)?.map(|mut anomaly| {
+            anomaly.details.insert("first".to_owned(), is_first.into());
+            let key = prefix(self.name, anomaly.key.as_deref());
+            Verdict::invalid(self.name, format!("{key}{}: {}", anomaly.name, anomaly.because), vec![anomaly])
+        }))
     }
 
     /// Builds the unknown verdict if some keys are undecided. It describes the key at which the fewest
@@ -248,27 +283,4 @@ pub(crate) fn says_nothing(keys: &[KeyHistory]) -> Option<Undecided> {
 fn prefix(checker: &str, key: Option<&str>) -> String {
     let noun = crate::registry::find(checker).and_then(|entry| entry.noun).unwrap_or("key");
     key.map_or_else(String::new, |key| format!("{noun} {key}: "))
-}
-
-fn anomaly(archive: &dyn Archive, history: &mut KeyHistory, core: &Core) -> Result<Anomaly, HistoryError> {
-    if let Some(anomaly) = two_holders(archive, history)? {
-        return Ok(anomaly);
-    }
-    let attempt = longest_order(history, core);
-    let candidates = attempt.candidates.iter().map(|op| *op as usize);
-    let ops = core.ops.iter().copied().chain(context(history, core)).chain(candidates);
-    let excerpt = Excerpt::new(archive, ops.map(|op| history.operations[op].call))?;
-    let (name, because) = explain(archive, &excerpt, history, core, &attempt)?;
-    let pairs = core.ops.iter().map(|op| excerpt.pair(history.operations[*op].call));
-    let events = pairs.flat_map(|pair| [Some(pair.invoke.index), pair.completion.map(|op| op.index)]);
-    let mut events: Vec<u64> = events.flatten().collect();
-    events.sort_unstable();
-    Ok(Anomaly {
-        name,
-        key: history.key.clone(),
-        events,
-        evidence: Vec::new(),
-        because,
-        details: details(&excerpt, history, core, &attempt),
-    })
 }

@@ -184,8 +184,8 @@ pub trait DataType: Clone + Send + Sync + 'static {
 
     /// The state after the action if it had returned another result, where the model can compute that.
     ///
-    /// Only explanations without a [reduction](DataType::reduces_cores) use this. They then blame an update
-    /// with a wrong result, and not an operation that saw the update and returned earlier.
+    /// Only explanations use this. They then blame an update with a wrong result, and not an operation that
+    /// saw the update and returned earlier.
     fn step_ignoring_result(&self, _state: &Self::State, _action: &Self::Action) -> Option<Self::State> {
         None
     }
@@ -196,6 +196,23 @@ pub trait DataType: Clone + Send + Sync + 'static {
     /// read as two operations.
     fn rules_out(&self, _action: &Self::Action, _later: &Self::State) -> bool {
         false
+    }
+
+    /// If `update` may have written a value that the result of `reader` shows, a number that identifies this
+    /// value among those of the result. Only explanations use this.
+    #[doc(hidden)]
+    fn written_value(&self, update: &Self::Action, reader: &Self::Action) -> Option<u64> {
+        use CollectionOp::{Append, Insert, ReadAll, Remove};
+        match (self.collection_op(update), self.collection_op(reader)) {
+            (Insert(inserted), Remove(removed)) => (inserted == removed).then_some(0),
+            (Append(element), ReadAll) => {
+                self.elements(reader).contains(&element).then(|| element.number().into())
+            }
+            (update, reader) => {
+                let finds_it = update.value() == reader.value() && reader.was_present() == Some(true);
+                (finds_it && update.may_change_to(true)).then_some(0)
+            }
+        }
     }
 
     /// The state as shown to users.
@@ -289,6 +306,25 @@ impl CollectionOp {
             | CollectionOp::Impossible
             | CollectionOp::Unsupported => None,
         }
+    }
+
+    /// Whether it is a removal from a queue, a stack or a priority queue that has a response.
+    pub(crate) fn has_removal_result(self) -> bool {
+        matches!(self, CollectionOp::Remove(_) | CollectionOp::FindEmpty)
+    }
+
+    /// Whether an operation on a set found its element present, if its result shows that.
+    pub(crate) fn was_present(self) -> Option<bool> {
+        match self {
+            CollectionOp::Toggle(_, present) => Some(!present),
+            CollectionOp::Contains(_, present) => Some(present),
+            _ => None,
+        }
+    }
+
+    /// Whether it may have added its element to a set (`true`), or removed it (`false`).
+    pub(crate) fn may_change_to(self, present: bool) -> bool {
+        matches!(self, CollectionOp::Toggle(_, to) | CollectionOp::Assign(_, to) if to == present)
     }
 }
 

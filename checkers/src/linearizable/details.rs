@@ -3,15 +3,13 @@
 use rashomon_core::{Map, Value};
 use serde_json::json;
 
+use super::evidence::Evidence;
 use super::key_history::KeyHistory;
-use super::minimal_core::Core;
 use super::search::FarthestConfiguration;
 use super::solver::farthest_attempt;
-use crate::archive::Excerpt;
-use crate::describe::operation;
 
-/// Maximum number of operations that a diagram shows as context, besides those that prove the violation.
-const CONTEXT: usize = 8;
+/// The state before the evidence is sought among the states that this many of its first operations require.
+const FIRST_STATES: usize = 8;
 
 /// Maximum number of operations that are listed as impossible.
 const IMPOSSIBLE: usize = 8;
@@ -20,68 +18,67 @@ const IMPOSSIBLE: usize = 8;
 const ELEMENTS: usize = 16;
 const CHARACTERS: usize = 120;
 
-/// Finds the operations outside `core` that wrote the values which `core` reads. Their timing does not
-/// matter, but without them a diagram would show values of unknown origin.
-pub(super) fn context(history: &KeyHistory, core: &Core) -> Vec<usize> {
-    if core.since.is_some() || core.prefix_end.is_some() {
-        return Vec::new();
-    }
-    let effect = |op: &usize| history.operations[*op].effect;
-    let required: Vec<u32> = core.ops.iter().filter_map(|op| effect(op).required_state()).collect();
-    let explains = |op: &usize| {
-        let result = effect(op).resulting_state();
-        result.is_some_and(|state| required.contains(&state)) && core.ops.binary_search(op).is_err()
-    };
-    (0..history.operations.len()).filter(explains).take(CONTEXT).collect()
-}
-
-/// Orders as many operations of the violation and its context as possible, to show where every order gets
-/// stuck.
-pub(super) fn longest_order(history: &mut KeyHistory, core: &Core) -> FarthestConfiguration {
-    if let (Some(_), Some(farthest)) = (core.prefix_end, &core.farthest) {
+/// Orders as many operations of the evidence as possible, to show where every order gets stuck.
+///
+/// The evidence may lack the operations that lead to its first state. Then `history` begins with that state
+/// from now on.
+pub(super) fn longest_order(history: &mut KeyHistory, evidence: &Evidence) -> FarthestConfiguration {
+    let Evidence { core, ops, .. } = evidence;
+    if let Some(farthest) = core.farthest.as_ref().filter(|_| core.is_prefix) {
         // The core may lack the beginning of the prefix, without which every state would be wrong.
         return farthest.clone();
     }
-    let context = context(history, core);
-    let ops = history.relaxed(core.ops.iter().chain(&context).copied(), &core.ops);
-    farthest_attempt(history, &ops)
+    let (search_ops, initial) = (history.search_ops(ops.iter().copied()), history.initial);
+    let end = history.operations[core.culprit].ret;
+    let from_initial = farthest_attempt(history, &search_ops);
+    if from_initial.blocking_return == end || core.left_out > 0 {
+        return from_initial;
+    }
+    for op in ops.iter().filter(|op| **op != core.culprit).take(FIRST_STATES) {
+        let Some(state) = history.operations[*op].effect.required_state() else { continue };
+        history.initial = state;
+        let attempt = farthest_attempt(history, &search_ops);
+        if attempt.blocking_return == end {
+            return attempt;
+        }
+    }
+    history.initial = initial;
+    from_initial
 }
 
-/// The details of an anomaly:
+/// The details of an anomaly. An operation is named by the index of its invocation.
 ///
-/// - `model`, `initial`: the name of the model and its initial state;
-/// - `ops`: each operation of the core with `process`, `node`, `f`, `value` (as invoked), `result` (as
-///   returned), `outcome`, the indices `invoke` and `completion`, and the times `invoked` and `completed` in
-///   nanoseconds. For an operation without a completion, `completion`, `completed` and `result` are null;
-/// - `context`: operations outside the core that wrote what it read, in the same form. Their timing does not
-///   matter;
-/// - `order`, `state`, `stuck`: the longest order of the core and its context (as indices of invocations),
-///   the state after it, and the operation that cannot follow;
+/// - `model`, `initial`: the name of the model, and the state before the evidence;
+/// - `ops`, which the caller adds: each operation of the evidence with `process`, `node`, `f`, `value` (as
+///   invoked), `result` (as returned), `outcome`, the indices `invoke` and `completion`, and the times
+///   `invoked` and `completed` in nanoseconds. For an operation without a completion, `completion`,
+///   `completed` and `result` are null;
+/// - `illegal`: the culprit, or an empty list if no result is known to be impossible;
+/// - `first`, which the caller adds: false if the budget ran out before all earlier results were checked;
+/// - `writers`: the operations that wrote the values of the culprit's result;
+/// - `core`: the operations that prove the violation. The others only wrote their values;
+/// - `order`, `state`, `stuck`: the longest order of the evidence, the state after it, and the operation that
+///   cannot follow;
 /// - `states`: the state after each operation of `order`; long states are shortened. Empty if only the end of
 ///   the order is known;
 /// - `impossible`: the operations that could come next in real time but are impossible, each with `invoke`
 ///   and `because`;
-/// - `longest`: the same for the shortest prefix of the whole key that has no order: the number of operations
-///   `placed`, the `last` of them, the `state` after them, and the `next` ones, all impossible. Null if a
-///   long key was checked by a monitor, or if the model itself named the core;
-/// - `illegal`: the operation with the first impossible result, only if it is known and the core was not
-///   reduced;
+/// - `longest`: the same for the whole key up to the culprit: the number of operations `placed`, the `last`
+///   of them, the `state` after them, and the `next` ones, all impossible. Null for a long key whose core
+///   needed no search;
 /// - `minimal`: whether the core is known to be minimal;
 /// - `left_out`: how many operations of a core are not in `ops`, because it is large;
-/// - `since`: null, or the event at which a recent core starts. Earlier states do not matter, and `initial`
-///   is then one possible state.
+/// - `since`: null, or the event at which a recent core starts. Earlier states do not matter.
 pub(super) fn details(
-    excerpt: &Excerpt,
     history: &mut KeyHistory,
-    core: &Core,
+    evidence: &Evidence,
     attempt: &FarthestConfiguration,
 ) -> Map<String, Value> {
+    let Evidence { core, writers, .. } = evidence;
     let states = states(history, attempt);
     let call = |op: &u32| history.operations[*op as usize].call;
     let calls = |ops: &[u32]| -> Vec<u32> { ops.iter().map(call).collect() };
-    let operations = |ops: &[usize]| -> Value {
-        ops.iter().map(|op| operation(&excerpt.pair(history.operations[*op].call))).collect()
-    };
+    let named = |ops: &[usize]| -> Value { ops.iter().map(|op| history.operations[*op].call).collect() };
     let is_stuck = |op: &&u32| history.operations[**op as usize].ret == attempt.blocking_return;
     let show = |state: u32| history.object.show(state);
     let longest = core.farthest.as_ref().map(|farthest| {
@@ -95,8 +92,9 @@ pub(super) fn details(
     let details = [
         ("model", history.object.model_name().into()),
         ("initial", show(history.initial)),
-        ("ops", operations(&core.ops)),
-        ("context", operations(&context(history, core))),
+        ("illegal", if core.is_certain { history.operations[core.culprit].call.into() } else { json!([]) }),
+        ("writers", named(writers)),
+        ("core", named(&core.ops)),
         ("order", calls(&attempt.last_placed).into()),
         ("state", show(attempt.state)),
         ("stuck", attempt.candidates.iter().find(is_stuck).map(call).into()),
@@ -107,8 +105,7 @@ pub(super) fn details(
         ("since", core.since.into()),
         ("longest", longest.into()),
     ];
-    let illegal = core.first_impossible().map(|op| ("illegal", history.operations[op].call.into()));
-    details.into_iter().chain(illegal).map(|(name, value)| (name.to_owned(), value)).collect()
+    details.into_iter().map(|(name, value)| (name.to_owned(), value)).collect()
 }
 
 /// The state after each operation of an order, if the whole order is known.

@@ -4,7 +4,6 @@ use rustc_hash::{FxHashMap, FxHashSet};
 
 use super::object::Object;
 use crate::linearizable::{CollectionOp, Effect, LockOp, ObjectType};
-use crate::sort::OrderBy;
 use crate::values::ValueId;
 
 /// Sentinel for the return index of an operation that never returned.
@@ -26,6 +25,13 @@ pub(crate) struct Operation {
     /// Which state the operation requires and which it leads to, as far as that is known. States are interned
     /// as numbers.
     pub(crate) effect: Effect<u32>,
+}
+
+impl Operation {
+    /// False for a read that is open at the end of a prefix, and so has no result there.
+    pub(crate) fn constrains(&self) -> bool {
+        self.ret != NEVER || !self.effect.is_read_only()
+    }
 }
 
 impl Effect<u32> {
@@ -125,40 +131,73 @@ impl KeyHistory {
             .any(|operation| matches!(operation.effect, Effect::ReadOnly | Effect::Unknown))
     }
 
-    /// All operations.
+    /// Whether the object is a register, and every update names the state that it leads to.
+    pub(crate) fn is_register(&self) -> bool {
+        self.object.object_type() == ObjectType::Register
+            && self.operations.iter().all(|operation| operation.effect != Effect::Unknown)
+    }
+
+    /// All operations, as input to a search.
     pub(crate) fn all_ops(&self) -> Vec<SearchOp> {
-        self.ops_before(NEVER)
+        self.search_ops(0..self.operations.len())
     }
 
-    /// The operations of the history's prefix before the event `end`. Operations that returned later count as
-    /// pending.
-    pub(crate) fn ops_before(&self, end: u32) -> Vec<SearchOp> {
-        let called = self.operations.partition_point(|operation| operation.call < end);
-        let seen = self.operations[..called].iter().zip(0..).map(|(operation, op)| {
-            let ret = if operation.ret < end { operation.ret } else { NEVER };
-            (SearchOp { op, call: operation.call, ret }, operation.effect)
-        });
-        seen.filter(|(op, effect)| op.ret != NEVER || !effect.is_read_only()).map(|(op, _)| op).collect()
-    }
-
-    /// The operations in `keep`, which is sorted, with all others *relaxed*: relaxed reads are dropped, and
-    /// relaxed updates may take effect at any time or never.
-    ///
-    /// Any order that explains the whole history also explains the relaxed one. So if the relaxed history has
-    /// no order, neither has the whole. Only the operations in `relevant` are considered.
-    pub(crate) fn relaxed(&self, relevant: impl Iterator<Item = usize>, keep: &[usize]) -> Vec<SearchOp> {
-        let relax = |index: usize| {
-            let Operation { call, ret, effect } = self.operations[index];
-            let op = index as u32;
-            if keep.binary_search(&index).is_ok() {
-                Some(SearchOp { op, call, ret })
-            } else {
-                (!effect.is_read_only()).then_some(SearchOp { op, call: 0, ret: NEVER })
-            }
+    /// These operations, which are sorted, as input to a search.
+    pub(crate) fn search_ops(&self, ops: impl Iterator<Item = usize>) -> Vec<SearchOp> {
+        let search_op = |op: usize| {
+            let operation @ Operation { call, ret, .. } = self.operations[op];
+            operation.constrains().then_some(SearchOp { op: op as u32, call, ret })
         };
-        let mut ops: Vec<SearchOp> = relevant.filter_map(relax).collect();
-        ops.order_by(|op| op.call);
-        ops
+        ops.filter_map(search_op).collect()
+    }
+
+    /// Calls `check` with the prefix of this history before the event `end`, whose operations have the same
+    /// indices. Those that return later are pending there. If `ignores_results` is set, such an update may also
+    /// have another result.
+    pub(crate) fn with_prefix<T>(
+        &mut self,
+        end: u32,
+        ignores_results: bool,
+        check: impl FnOnce(&mut KeyHistory) -> T,
+    ) -> T {
+        let open: Vec<(usize, Operation)> = self.open_at(end).map(|op| (op, self.operations[op])).collect();
+        let (later, initial) = (self.operations.split_off(self.called_before(end)), self.initial);
+        self.object.ignore_results_from(ignores_results.then_some(end));
+        for (op, _) in &open {
+            self.operations[*op].ret = NEVER;
+            if self.object.collection_op(*op) == CollectionOp::RemoveUnknown {
+                self.operations[*op].effect = Effect::Unknown;
+            }
+        }
+        let result = check(self);
+        self.object.ignore_results_from(None);
+        for (op, operation) in open {
+            self.operations[op] = operation;
+        }
+        self.operations.extend(later);
+        self.initial = initial;
+        result
+    }
+
+    /// The number of operations that were called before the event `end`.
+    pub(crate) fn called_before(&self, end: u32) -> usize {
+        self.operations.partition_point(|operation| operation.call < end)
+    }
+
+    /// The operations that were called before the event `end`, and returned only later.
+    fn open_at(&self, end: u32) -> impl Iterator<Item = usize> {
+        (0..self.called_before(end)).filter(move |op| (end..NEVER).contains(&self.operations[*op].ret))
+    }
+
+    /// Whether an update is open at the event `end` whose result could be ignored.
+    pub(crate) fn has_open_result(&self, end: u32) -> bool {
+        self.open_at(end).any(|op| self.object.can_ignore_result(op))
+    }
+
+    /// Of these operations, the last that returned a result up to the event `last`.
+    pub(crate) fn last_result(&self, ops: &[usize], last: u32) -> Option<usize> {
+        let ret = |op: &usize| self.operations[*op].ret;
+        ops.iter().copied().filter(|op| ret(op) <= last && !self.object.is_blind(*op)).max_by_key(ret)
     }
 
     /// Returns `ops` and the updates that may help to explain their results, sorted. When only the timing of
@@ -177,8 +216,7 @@ impl KeyHistory {
             let values: FxHashSet<ValueId> = ops.iter().filter_map(|op| value(*op)).chain(elements).collect();
             return with_updates(&|op| value(op).is_none_or(|value| values.contains(&value)));
         }
-        let knows_all_effects = self.operations.iter().all(|operation| operation.effect != Effect::Unknown);
-        if !knows_all_effects || ops.iter().any(|op| effect(*op) == Effect::ReadOnly) {
+        if !self.is_register() || ops.iter().any(|op| effect(*op) == Effect::ReadOnly) {
             return with_updates(&|_| true);
         }
         // Only an operation that leads to a required state can help, directly or through others. `last` and

@@ -9,16 +9,19 @@
 //! A *core* is a set of operations that no order explains when all others are relaxed. It is minimal if
 //! relaxing any one of its operations too makes an order possible. (A core alone, with the others deleted,
 //! has no order either, since an update that may or may not take effect can only help.)
+//!
+//! Cores are taken from the shortest prefix without an order. So every core contains the culprit.
 
 use std::cell::Cell;
 
-use super::key_history::{KeyHistory, NEVER, SearchOp, sorted};
-use super::monitors::{Conflict, counter};
-use super::prefix::{self, Prefix};
+use super::key_history::{KeyHistory, NEVER, Operation, SearchOp, sorted};
+use super::monitors::Conflict;
+use super::prefix::Prefix;
 use super::search::{FarthestConfiguration, Search};
 use super::solver::{OutOfBudget, farthest_attempt, has_order};
+use super::stale::{self, Proof};
 use crate::Budget;
-use crate::linearizable::{Effect, ObjectType};
+use crate::linearizable::Effect;
 use crate::sort::OrderBy;
 
 /// The step limit of one search that only makes a proof smaller.
@@ -29,6 +32,11 @@ const STEPS_PER_SEARCH: u64 = 1_000_000;
 /// useful than a minimal core much later. Finding the shortest prefix may take as many steps again.
 const MIN_STEPS: u64 = 2_000_000;
 const SHARE: u64 = 4;
+
+/// Showing that no earlier result is impossible takes a search of the whole prefix. That may take this many
+/// steps for each operation, and `MIN_STEPS_FOR_CULPRIT` more.
+const STEPS_PER_OP: u64 = 16;
+const MIN_STEPS_FOR_CULPRIT: u64 = 20_000;
 
 /// The reduction first tries the operations on the state where the search got stuck, if there are at most
 /// this many.
@@ -47,13 +55,12 @@ const SHRINK: usize = 4;
 /// With at most this many operations, the reduction tries to remove each one separately, and not in groups.
 const ONE_BY_ONE: usize = 32;
 
-/// For keys checked by a monitor, a search for the longest order runs if there are at most this many
-/// operations.
+/// Where a core needs no search, one for the longest order runs if there are at most this many operations.
 const ATTEMPTED: usize = 10_000;
 
 /// If a core has more operations than this, it is too large to read. It is then replaced by a *recent* core
-/// if there is one: operations shortly before the violation that have no order from any earlier state.
-const SCREENFUL: usize = 24;
+/// if that is smaller: operations shortly before the violation that have no order from any earlier state.
+const SCREENFUL: usize = 8;
 
 /// Maximum number of operations of a core that are described.
 const DESCRIBED: usize = 100;
@@ -72,29 +79,40 @@ pub(crate) struct Core {
     pub(crate) is_minimal: bool,
     /// Where a search got stuck in the shortest prefix without an order. `None` if no such search ran.
     pub(crate) farthest: Option<FarthestConfiguration>,
-    /// How the core ends, if it is a whole prefix that was not reduced.
-    pub(crate) prefix_end: Option<PrefixEnd>,
-}
-
-/// The last return of a prefix that has no order.
-#[derive(Clone, Copy, Debug)]
-pub(crate) struct PrefixEnd {
-    pub(crate) op: usize,
-    /// False if a shorter prefix may have no order either. The result of `op` may then be correct.
-    pub(crate) is_impossible: bool,
+    /// The operation with the last result.
+    pub(crate) culprit: usize,
+    /// False if only an earlier result may be impossible, and that of `culprit` may be correct.
+    pub(crate) is_certain: bool,
+    /// Whether the core is a whole prefix that was not reduced.
+    pub(crate) is_prefix: bool,
 }
 
 /// The budget of the checker, and the steps that are left for making the proof of a violation smaller.
-#[derive(Clone)]
 pub(crate) struct ProofBudget<'a> {
     pub(super) checker: &'a Budget<'a>,
     steps_left: Cell<u64>,
+    steps_per_search: u64,
 }
 
 impl<'a> ProofBudget<'a> {
     /// The budget after a check that visited so many configurations.
     pub(crate) fn after(configurations: u64, checker: &'a Budget<'a>) -> ProofBudget<'a> {
-        ProofBudget { checker, steps_left: Cell::new(MIN_STEPS + configurations / SHARE) }
+        let steps_left = Cell::new(MIN_STEPS + configurations / SHARE);
+        ProofBudget { checker, steps_left, steps_per_search: STEPS_PER_SEARCH }
+    }
+
+    /// This budget, with enough more steps for an easy search of so many operations.
+    pub(super) fn with_search_of(self, operations: usize) -> ProofBudget<'a> {
+        let more = operations as u64 * STEPS_PER_OP;
+        self.steps_left.update(|left| left + more);
+        ProofBudget { steps_per_search: self.steps_per_search + more, ..self }
+    }
+
+    /// The budget for looking for a better culprit among so many operations, when one is known already.
+    pub(super) fn for_culprit(operations: usize, checker: &'a Budget<'a>) -> ProofBudget<'a> {
+        let steps = MIN_STEPS_FOR_CULPRIT;
+        ProofBudget { checker, steps_left: Cell::new(steps), steps_per_search: steps }
+            .with_search_of(operations)
     }
 
     /// Decides whether `ops` have an order, and spends the steps that this takes.
@@ -104,7 +122,7 @@ impl<'a> ProofBudget<'a> {
         search: &mut Search,
         ops: &[SearchOp],
     ) -> Result<bool, OutOfBudget> {
-        let limit = STEPS_PER_SEARCH.min(self.steps_left.get());
+        let limit = self.steps_per_search.min(self.steps_left.get());
         let (result, steps) = has_order(history, search, ops, limit, self.checker);
         // Preparing a search costs about one step for each operation.
         self.steps_left.update(|left| left.saturating_sub(steps + ops.len() as u64));
@@ -119,146 +137,120 @@ impl<'a> ProofBudget<'a> {
 /// The operations of a core, and whether it is minimal.
 type Reduced = (Vec<usize>, bool);
 
-/// Confirms that a key has no order, with another seed or from a few operations alone, and finds a core.
+/// Finds a core of `history`, which is cut to this prefix. `stuck` is where the check's search has ended, if
+/// one ran.
 ///
-/// Returns `None` if this search finds an order, which means that the first search had a fingerprint
-/// collision.
-pub(crate) fn from_search(
+/// Returns `None` if a search finds an order for the conflict of a monitor. Then the monitor is wrong.
+pub(super) fn find(
     history: &mut KeyHistory,
-    farthest: &FarthestConfiguration,
+    prefix: &Prefix,
+    stuck: Option<&FarthestConfiguration>,
     budget: &ProofBudget<'_>,
-) -> Result<Option<Core>, OutOfBudget> {
-    let prefix_budget = budget.clone();
-    let Some(Prefix { end, is_shortest }) =
-        prefix::shortest(history, farthest.blocking_return, &prefix_budget)?
-    else {
-        return Ok(None);
-    };
-    if !history.object.reduces_cores() {
-        let end = prefix::extend_to_wrong_result(history, end, &prefix_budget);
-        return Ok(Some(match prefix::stale_read(history, end) {
-            Some(ops) => Core::new(history, ops.into(), false, None),
-            None => Core::of_prefix(history, Prefix { end, is_shortest }, farthest),
-        }));
+) -> Option<Core> {
+    let last = history.operations.iter().rposition(|operation| operation.ret == prefix.end - 1)?;
+    let attempt = |history: &mut KeyHistory| farthest_attempt(history, &history.all_ops());
+    let short_attempt =
+        |history: &mut KeyHistory| (history.operations.len() <= ATTEMPTED).then(|| attempt(history));
+    if let Some(Proof { ops, since }) = stale::proof(history, last) {
+        let (is_minimal, farthest) = (history.object.reduces_cores(), short_attempt(history));
+        return Some(Core { since, farthest, ..Core::new(history, (ops, is_minimal), last) });
     }
-    let prefix = history.ops_before(end);
-    let farthest = farthest_attempt(history, &prefix);
-    let knows_all_effects = history.knows_all_effects();
-    let most = if knows_all_effects { RELATED } else { usize::MAX };
-    let near = neighbourhood(history, end, &farthest, most, budget);
-    let is_enough = near.as_ref().is_some_and(|(ops, _)| ops.len() <= SCREENFUL || !knows_all_effects);
-    let recent = if is_enough { None } else { recent(history, end, usize::MAX, budget) };
-    if let Some((mut reducer, ops, since)) = recent {
-        let (ops, is_minimal) = reducer.reduce(ops);
-        history.initial = state_before(history, &ops);
-        return Ok(Some(Core { since: Some(since), ..Core::new(history, ops, is_minimal, Some(farthest)) }));
+    // A relaxed update keeps its result, so a contradiction may seem to need no culprit that is an update.
+    let culprit = prefix.is_shortest.then_some(last);
+    if let Some(conflict) = &prefix.conflict {
+        let reduced = confirm(history, conflict, culprit, budget)?;
+        return Some(Core { farthest: short_attempt(history), ..Core::new(history, reduced, last) });
     }
-    let near = near.or_else(|| neighbourhood(history, end, &farthest, usize::MAX, budget));
-    let Some((ops, is_minimal)) = near else { return Ok(None) };
-    // The general explanation blames the last result of a core. If the reduction gave up, that may be a
-    // correct result from after the violation.
-    let has_general_explanation = !knows_all_effects && history.object.object_type() == ObjectType::Register;
-    let returns_later = |op: &usize| (end..NEVER).contains(&history.operations[*op].ret);
-    let may_blame_wrongly = !is_shortest || (has_general_explanation && ops.iter().any(returns_later));
-    if !is_minimal && may_blame_wrongly {
-        return Ok(Some(Core::of_prefix(history, Prefix { end, is_shortest }, &farthest)));
+    let farthest = attempt(history);
+    if history.object.reduces_cores() {
+        let (reduced, since) = search_for_core(history, prefix.end, culprit, &farthest, budget)?;
+        // If the reduction gave up, the last result may be a correct one from after the violation.
+        if reduced.1 || prefix.is_shortest {
+            return Some(Core { since, farthest: Some(farthest), ..Core::new(history, reduced, last) });
+        }
     }
-    Ok(Some(Core::new(history, ops, is_minimal, Some(farthest))))
+    // A search with pruning gets stuck early, but a new attempt may give up even earlier.
+    let farthest = stuck.filter(|stuck| stuck.blocking_return == prefix.end - 1).cloned().unwrap_or(farthest);
+    let all = Core::new(history, ((0..history.operations.len()).collect(), false), last);
+    Some(Core { farthest: Some(farthest), is_certain: prefix.is_shortest, is_prefix: true, ..all })
 }
 
-/// Confirms with a search that the conflict found by a monitor has no order, and finds a core.
-///
-/// Returns `None` if the search finds an order. Then the monitor is wrong.
-pub(crate) fn from_conflict(
-    history: &mut KeyHistory,
+/// Confirms with a search that the conflict found by a monitor has no order, and reduces it.
+fn confirm(
+    history: &KeyHistory,
     conflict: &Conflict,
+    culprit: Option<usize>,
     budget: &ProofBudget<'_>,
-) -> Result<Option<Core>, OutOfBudget> {
-    if (budget.checker.expired)() {
-        return Err(OutOfBudget::Time);
+) -> Option<Reduced> {
+    let is_in_prefix = |op: &usize| history.operations.get(*op).is_some_and(Operation::constrains);
+    let ops = sorted(conflict.ops.iter().copied().filter(is_in_prefix).chain(culprit).collect());
+    let relevant = history.relevant_to(&ops);
+    if relevant.len() > CONFIRMED {
+        return Some((ops, false));
     }
-    let relevant = history.relevant_to(&conflict.ops);
-    let (ops, is_minimal) = if relevant.len() > CONFIRMED {
-        (conflict.ops.clone(), false)
-    } else {
-        match Reducer::new(history, relevant, budget).core(&conflict.ops) {
-            Ok(None) => return Ok(None),
-            Ok(Some(core)) => core,
-            Err(_) => (conflict.ops.clone(), false),
-        }
-    };
-    let end = ops.iter().map(|op| history.operations[*op].ret).filter(|ret| *ret != NEVER).max();
-    let farthest = end.filter(|_| history.operations.len() <= ATTEMPTED).map(|end| {
-        let prefix = history.ops_before(end + 1);
-        farthest_attempt(history, &prefix)
-    });
-    let mut core = Core::new(history, ops, is_minimal, farthest);
-    if let Some(read) = counter::first_read(history, &core.ops) {
-        // The core lacks the adds that lead from the initial count to this read.
-        core.since = Some(read.call);
-        history.initial = read.effect.required_state().unwrap_or(history.initial);
+    Reducer::new(history, relevant, budget).core(&ops, culprit).unwrap_or(Some((ops, false)))
+}
+
+/// Searches a prefix for a core. Also returns the event at which it starts, if it is a recent core.
+fn search_for_core(
+    history: &KeyHistory,
+    end: u32,
+    culprit: Option<usize>,
+    farthest: &FarthestConfiguration,
+    budget: &ProofBudget<'_>,
+) -> Option<(Reduced, Option<u32>)> {
+    let knows_all_effects = history.knows_all_effects();
+    let most = if knows_all_effects { RELATED } else { usize::MAX };
+    let near = neighbourhood(history, culprit, farthest, most, budget);
+    let size = near.as_ref().map_or(usize::MAX, |(ops, _)| ops.len());
+    if knows_all_effects
+        && size > SCREENFUL
+        && let Some((mut reducer, ops, since)) = recent(history, end, usize::MAX, budget)
+        && let reduced = reducer.reduce(ops, culprit)
+        && reduced.0.len() < size
+    {
+        return Some((reduced, Some(since)));
     }
-    Ok(Some(core))
+    Some((near.or_else(|| neighbourhood(history, culprit, farthest, usize::MAX, budget))?, None))
 }
 
 impl Core {
-    /// Builds a core. A large core keeps only the operations that returned last, since the last one has the
-    /// impossible result.
-    fn new(
-        history: &KeyHistory,
-        mut ops: Vec<usize>,
-        is_minimal: bool,
-        farthest: Option<FarthestConfiguration>,
-    ) -> Core {
+    /// Builds a core of the prefix that ends with the operation `last`. A large core keeps only the culprit and
+    /// the operations nearest to it.
+    fn new(history: &KeyHistory, (mut ops, is_minimal): Reduced, last: usize) -> Core {
+        let operations = &history.operations;
+        // If the prefix is not the shortest, its core may end earlier.
+        let culprit = history.last_result(&ops, operations[last].ret).unwrap_or(last);
+        let end = operations[culprit].ret;
+        ops.retain(|op| operations[*op].call < end && operations[*op].constrains());
         let left_out = ops.len().saturating_sub(DESCRIBED);
         if left_out > 0 {
-            let end = farthest.as_ref().map_or(NEVER, |farthest| farthest.blocking_return.saturating_add(1));
-            ops.order_by(|op| (history.operations[*op].ret < end, history.operations[*op].ret));
-            ops.drain(..left_out);
-            ops.sort_unstable();
+            let is_open = |op: usize| operations[op].ret == NEVER;
+            ops.order_by(|op| {
+                (*op == culprit, if is_open(*op) { operations[*op].call } else { operations[*op].ret })
+            });
+            ops = sorted(ops.split_off(left_out));
         }
+        let is_minimal = is_minimal && left_out == 0;
         Core {
             ops,
             left_out,
             since: None,
-            is_minimal: is_minimal && left_out == 0,
-            farthest,
-            prefix_end: None,
+            is_minimal,
+            farthest: None,
+            culprit,
+            is_certain: true,
+            is_prefix: false,
         }
-    }
-
-    /// The operation with the first impossible result, if the core is a whole prefix that ends with it.
-    pub(crate) fn first_impossible(&self) -> Option<usize> {
-        self.prefix_end.filter(|end| end.is_impossible).map(|end| end.op)
-    }
-
-    /// The operations of a prefix that has no order. A long prefix keeps only the operations that returned
-    /// last or are still open.
-    fn of_prefix(history: &mut KeyHistory, prefix: Prefix, farthest: &FarthestConfiguration) -> Core {
-        let Prefix { end, is_shortest } = prefix;
-        let prefix = history.ops_before(end);
-        // A search with pruning gets stuck early, but a new attempt may give up even earlier.
-        let farthest = if farthest.blocking_return == end - 1 {
-            farthest.clone()
-        } else {
-            farthest_attempt(history, &prefix)
-        };
-        let mut ops: Vec<usize> = prefix.iter().map(|op| op.op as usize).collect();
-        let last = ops.iter().copied().find(|op| history.operations[*op].ret == end - 1);
-        ops.order_by(|op| (Some(*op) == last, history.operations[*op].ret));
-        let left_out = ops.len().saturating_sub(DESCRIBED);
-        let ops = sorted(ops.split_off(left_out));
-        let prefix_end = last.map(|op| PrefixEnd { op, is_impossible: is_shortest });
-        Core { ops, left_out, since: None, is_minimal: false, farthest: Some(farthest), prefix_end }
     }
 }
 
-/// Looks for a core among the operations near `end` and the operations on the states where the search got
-/// stuck. Returns `None` if that needs more than `most` operations near `end`. Without a limit, the core may
+/// Looks for a core among the operations at the end of a prefix and the operations on the states where the
+/// search got stuck. Returns `None` if that needs more than `most` operations at the end. Without a limit, the core may
 /// be the whole history.
 fn neighbourhood(
     history: &KeyHistory,
-    end: u32,
+    culprit: Option<usize>,
     farthest: &FarthestConfiguration,
     most: usize,
     budget: &ProofBudget<'_>,
@@ -277,17 +269,19 @@ fn neighbourhood(
         related.clear();
     }
     let count = operations.len();
-    let called = operations.partition_point(|operation| operation.call < end);
     let mut reach = 8;
     loop {
-        let near = called.saturating_sub(reach)..called.saturating_add(reach / 8).min(count);
+        let near = count.saturating_sub(reach)..count;
         let is_all = near.len() == count || budget.is_spent();
         if reach > most && !is_all {
             return None;
         }
-        let ops =
-            if is_all { (0..count).collect() } else { sorted(related.iter().copied().chain(near).collect()) };
-        match Reducer::new(history, history.relevant_to(&ops), budget).core(&ops) {
+        let ops = if is_all {
+            (0..count).collect()
+        } else {
+            sorted(related.iter().copied().chain(near).chain(culprit).collect())
+        };
+        match Reducer::new(history, history.relevant_to(&ops), budget).core(&ops, culprit) {
             Ok(Some(core)) => return Some(core),
             Ok(None) | Err(_) if is_all => return Some((ops, false)),
             Ok(None) | Err(_) => reach *= 2,
@@ -309,7 +303,7 @@ fn recent<'a>(
     budget: &'a ProofBudget<'a>,
 ) -> Option<(Reducer<'a>, Vec<usize>, u32)> {
     let operations = &history.operations;
-    let called = operations.partition_point(|operation| operation.call < end);
+    let called = history.called_before(end);
     let mut reach = 8;
     while !budget.is_spent() {
         let first = called.saturating_sub(reach);
@@ -338,20 +332,6 @@ fn recent<'a>(
 /// them. This is a shortcut: the full search would first try all orders of the earlier operations.
 pub(crate) fn has_recent_core(history: &KeyHistory, end: u32, budget: &Budget<'_>) -> bool {
     history.knows_all_effects() && recent(history, end, RELATED, &ProofBudget::after(0, budget)).is_some()
-}
-
-/// The initial state from which a search of these operations gets farthest.
-fn state_before(history: &mut KeyHistory, ops: &[usize]) -> u32 {
-    let search_ops = history.relaxed(ops.iter().copied(), ops);
-    let required = ops.iter().filter_map(|op| history.operations[*op].effect.required_state());
-    let mut states: Vec<u32> = required.chain([history.initial]).collect();
-    states.dedup();
-    let placed = states.into_iter().map(|state| {
-        history.initial = state;
-        let attempt = farthest_attempt(history, &search_ops);
-        (attempt.blocking_return, attempt.placed, state)
-    });
-    placed.max().map_or(0, |(.., state)| state)
 }
 
 /// Finds cores among a few operations of a history.
@@ -392,8 +372,8 @@ impl<'a> Reducer<'a> {
 
     /// Reduces `ops`, which are indices in the whole history, to a core. Returns `None` if they are no
     /// contradiction: they have an order when all other operations may happen at any time or never.
-    fn core(&mut self, ops: &[usize]) -> Result<Option<Reduced>, OutOfBudget> {
-        Ok(self.contradiction(ops)?.map(|core| self.reduce(core)))
+    fn core(&mut self, ops: &[usize], culprit: Option<usize>) -> Result<Option<Reduced>, OutOfBudget> {
+        Ok(self.contradiction(ops)?.map(|core| self.reduce(core, culprit)))
     }
 
     /// If `ops` are a contradiction, returns a part of them that is one too, as indices in the excerpt.
@@ -402,12 +382,14 @@ impl<'a> Reducer<'a> {
         Ok(self.is_contradiction(&mut core, &[])?.then_some(core))
     }
 
-    /// Removes as many operations from a [`contradiction`](Reducer::contradiction) as possible. Returns the
-    /// rest as indices in the whole history.
+    /// Removes as many operations from a [`contradiction`](Reducer::contradiction) as possible, but not
+    /// the `culprit`. Returns the rest. Both are indices in the whole history.
     ///
     /// Reads are removed first. So the core prefers updates to reads: "9 was written" is simpler evidence
     /// than "9 was read".
-    fn reduce(&mut self, mut core: Vec<usize>) -> Reduced {
+    fn reduce(&mut self, mut core: Vec<usize>, culprit: Option<usize>) -> Reduced {
+        let culprit = culprit.and_then(|op| self.relevant.binary_search(&op).ok());
+        core.extend(culprit.filter(|op| !core.contains(op)));
         let stage_of = |effect| match effect {
             Effect::ReadOnly => 0,
             Effect::Read(_) => 1,
@@ -415,8 +397,9 @@ impl<'a> Reducer<'a> {
         };
         let mut is_minimal = true;
         for stage in 0..3 {
-            let (part, rest): (Vec<usize>, Vec<usize>) =
-                core.iter().partition(|op| stage_of(self.history.operations[**op].effect) == stage);
+            let is_tried =
+                |op: usize| Some(op) != culprit && stage_of(self.history.operations[op].effect) == stage;
+            let (part, rest): (Vec<usize>, Vec<usize>) = core.iter().partition(|op| is_tried(**op));
             let (part, is_part_minimal) = self.reduce_part(part, &rest);
             core = rest;
             core.extend(part);

@@ -12,9 +12,10 @@
 //! 2. `monitors` check the keys that meet their conditions, and `search` looks for an order for the other
 //!    keys; `solver` schedules both.
 //! 3. `witness` replays the orders found, with code that shares nothing with the monitors and the search.
-//! 4. For a key without an order, `prefix` finds the first impossible result, and `minimal_core` a few
-//!    operations that rule out every order.
-//! 5. `explain` describes the violation in words, and `details` has the data for a diagram.
+//! 4. If a key has no order, `prefix` finds the *culprit*: the first impossible result on any key.
+//! 5. `minimal_core` finds a few operations up to the culprit that rule out every order; `stale` knows them
+//!    without a search in the commonest cases. With their `writers`, they are the `evidence`.
+//! 6. `explain` describes the violation in words, and `details` has the data for a diagram.
 
 mod data_type;
 pub mod models;
@@ -28,9 +29,13 @@ mod monitors;
 mod search;
 mod solver;
 
+mod witness;
+
+mod evidence;
 mod minimal_core;
 mod prefix;
-mod witness;
+mod stale;
+mod writers;
 
 mod details;
 mod explain;

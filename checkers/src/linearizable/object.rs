@@ -26,9 +26,15 @@ pub(crate) trait Object: Send + Sync {
     /// The number of the state after the action, if it is possible in `state`. Adds the state if it is new.
     fn step(&mut self, state: u32, action: usize) -> Option<u32>;
 
-    /// From now on, `step` also allows other results for the operations that returned at or after the event
-    /// `end`. See [`DataType::step_ignoring_result`].
+    /// From now on, `step` and `collection_op` allow other results for the operations that returned at or
+    /// after the event `end`. See [`DataType::step_ignoring_result`].
     fn ignore_results_from(&mut self, end: Option<u32>);
+
+    /// Whether the action is an update that could have had another result.
+    fn can_ignore_result(&self, action: usize) -> bool;
+
+    /// See [`DataType::written_value`].
+    fn written_value(&self, update: usize, reader: usize) -> Option<u64>;
 
     fn is_possible(&self, state: u32, action: usize) -> bool;
 
@@ -95,6 +101,10 @@ impl<M: DataType> ModelObject<M> {
         let action = &self.recording.operations[self.ops[action] as usize].action;
         action.as_ref().expect("an operation of a key history constrains something")
     }
+
+    fn ignores_result(&self, action: usize) -> bool {
+        self.ignored_from.is_some_and(|end| self.recording.operations[self.ops[action] as usize].ret >= end)
+    }
 }
 
 impl<M: DataType> Object for ModelObject<M> {
@@ -111,13 +121,11 @@ impl<M: DataType> Object for ModelObject<M> {
     }
 
     fn step(&mut self, state: u32, action: usize) -> Option<u32> {
-        let ret = self.recording.operations[self.ops[action] as usize].ret;
+        let ignores_result = self.ignores_result(action);
         let (state, action) = (self.states.get(state), self.action(action));
         let next = match self.model().step(state, action) {
             Some(next) => next,
-            None if self.ignored_from.is_some_and(|end| ret >= end) => {
-                self.model().step_ignoring_result(state, action)?
-            }
+            None if ignores_result => self.model().step_ignoring_result(state, action)?,
             None => return None,
         };
         Some(self.states.intern(&self.recording.model, next))
@@ -125,6 +133,20 @@ impl<M: DataType> Object for ModelObject<M> {
 
     fn ignore_results_from(&mut self, end: Option<u32>) {
         self.ignored_from = end;
+    }
+
+    fn can_ignore_result(&self, action: usize) -> bool {
+        let (model, action) = (self.model(), self.action(action));
+        model.collection_op(action).has_removal_result()
+            || model.step_ignoring_result(&model.initial(), action).is_some()
+    }
+
+    fn written_value(&self, update: usize, reader: usize) -> Option<u64> {
+        match (self.counter_op(update), self.counter_op(reader)) {
+            // Each add is a part of the sum, also if others have the same amount.
+            (Some(CounterOp::Add(_)), Some(CounterOp::Read(_))) => Some(update as u64),
+            _ => self.model().written_value(self.action(update), self.action(reader)),
+        }
     }
 
     fn is_possible(&self, state: u32, action: usize) -> bool {
@@ -164,16 +186,20 @@ impl<M: DataType> Object for ModelObject<M> {
     }
 
     fn number_equal(&self, actions: &[u32]) -> FxHashMap<u32, u32> {
-        let mut numbers: FxHashMap<&M::Action, u32> = FxHashMap::default();
+        let mut numbers: FxHashMap<(&M::Action, bool), u32> = FxHashMap::default();
         let number = |action: &u32| {
             let next = numbers.len() as u32;
-            (*action, *numbers.entry(self.action(*action as usize)).or_insert(next))
+            let index = *action as usize;
+            (*action, *numbers.entry((self.action(index), self.ignores_result(index))).or_insert(next))
         };
         actions.iter().map(number).collect()
     }
 
     fn collection_op(&self, action: usize) -> CollectionOp {
-        self.model().collection_op(self.action(action))
+        match self.model().collection_op(self.action(action)) {
+            op if self.ignores_result(action) && op.has_removal_result() => CollectionOp::RemoveUnknown,
+            op => op,
+        }
     }
 
     fn elements(&self, action: usize) -> &[ValueId] {
@@ -202,7 +228,7 @@ impl<M: DataType> Object for ModelObject<M> {
             recording: Arc::clone(&self.recording),
             ops,
             states: table,
-            ignored_from: None,
+            ignored_from: self.ignored_from,
         })
     }
 }

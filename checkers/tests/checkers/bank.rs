@@ -73,7 +73,7 @@ fn an_overdraft_between_two_reads_is_not_linearizable() {
 fn a_stale_read_is_shown_with_the_transfer_that_it_missed() {
     let transfers: String = (1..=4).map(|id| transfer(0, id, 1, "ok")).collect();
     let verdict = strict(&(transfers + &read(1, (7, "4,2,1"), (13, "4,2,1"))));
-    assert_eq!(verdict.anomalies[0].events, [4, 5, 8, 9]);
+    assert_eq!(verdict.anomalies[0].details["core"], serde_json::json!([4, 8]));
 }
 
 #[test]
@@ -128,8 +128,8 @@ fn lost_commit() {
     assert_anomaly(
         &atomic(&text),
         "lost-commit",
-        &[2, 3, 6, 7],
-        "transfer 1 from account 0 to 1 (op 2) was acknowledged, but a read from n2 (op 6), which began later, does not \
+        &[2, 3, 4, 5],
+        "transfer 1 from account 0 to 1 (op 2) was acknowledged, but a read from n2 (op 4), which began later, does not \
          show it, and neither does any read after it",
     );
     assert_is_valid(&bank(&text));

@@ -334,7 +334,7 @@ proptest! {
                 let write = history.pairs().find(|write| write.invoke.value == json!([["w", key, 1]]));
                 let failed = write.is_some_and(|write| write.outcome() == Kind::Fail);
                 let late = write.is_some_and(|write| write.invoke.index > done(&pair));
-                aborted |= failed;
+                aborted |= failed && !late;
                 wrong |= failed || late;
                 !failed && !late
             });

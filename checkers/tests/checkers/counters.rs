@@ -21,12 +21,12 @@ fn a_read_is_between_the_certain_and_the_possible_adds() {
     for value in 2..=5 {
         assert_valid(COUNTER, &text(value));
     }
-    let verdict = assert_invalid(COUNTER, &text(1), &[("below-bounds", &[3, 4])]);
+    let verdict = assert_invalid(COUNTER, &text(1), &[("below-bounds", &[0, 1, 2, 3, 4, 5])]);
     assert_eq!(
         verdict.anomalies[0].because,
         "a read returned 1 (op 3), but the adds make at least 2 and at most 5"
     );
-    assert_invalid(COUNTER, &text(6), &[("above-bounds", &[3, 4])]);
+    assert_invalid(COUNTER, &text(6), &[("above-bounds", &[0, 1, 2, 3, 4, 5])]);
 }
 
 #[test]
@@ -37,15 +37,15 @@ fn a_negative_add_widens_the_lower_bound() {
     for value in -1..=2 {
         assert_valid(COUNTER, &text(value));
     }
-    assert_invalid(COUNTER, &text(-2), &[("below-bounds", &[3, 4])]);
-    assert_invalid(COUNTER, &text(3), &[("above-bounds", &[3, 4])]);
+    assert_invalid(COUNTER, &text(-2), &[("below-bounds", &[0, 1, 2, 3, 4, 5])]);
+    assert_invalid(COUNTER, &text(3), &[("above-bounds", &[0, 1, 2, 3, 4, 5])]);
 }
 
 #[test]
 fn an_add_without_a_known_outcome_may_happen_at_any_later_time() {
     let text = "0 invoke add 2\n0 info add 2\n1 invoke read\n1 ok read 0\n1 invoke read\n1 ok read 2";
     assert_valid(COUNTER, text);
-    assert_invalid(COUNTER, &text.replace("info", "fail"), &[("above-bounds", &[4, 5])]);
+    assert_invalid(COUNTER, &text.replace("info", "fail"), &[("above-bounds", &[2, 3, 4, 5])]);
 }
 
 #[test]
@@ -77,10 +77,10 @@ fn a_final_read_contains_all_acknowledged_adds() {
         assert_valid(checker, &text(2));
         assert_valid(checker, &text(12));
         for value in [0, 3, 10, 102] {
-            assert_invalid(checker, &text(value), &[("wrong-sum", &[8, 9])]);
+            assert_invalid(checker, &text(value), &[("wrong-sum", &[0, 1, 2, 3, 6, 7, 8, 9])]);
         }
     }
-    let verdict = assert_invalid(GROWS, &text(10), &[("wrong-sum", &[8, 9])]);
+    let verdict = assert_invalid(GROWS, &text(10), &[("wrong-sum", &[0, 1, 2, 3, 6, 7, 8, 9])]);
     assert_eq!(verdict.anomalies[0].because, "n1 returned 10 at the end (op 8), but the adds make 2, 12");
 }
 
@@ -93,8 +93,8 @@ fn an_earlier_read_may_miss_adds_but_not_invent_any() {
         )
     };
     assert_valid(GROWS, &text(0));
-    assert_invalid(GROWS, &text(5), &[("above-bounds", &[2, 3])]);
-    assert_invalid(GROWS, &text(-1), &[("below-bounds", &[2, 3])]);
+    assert_invalid(GROWS, &text(5), &[("above-bounds", &[0, 1, 2, 3])]);
+    assert_invalid(GROWS, &text(-1), &[("below-bounds", &[0, 1, 2, 3])]);
 }
 
 #[test]

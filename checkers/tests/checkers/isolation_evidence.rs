@@ -27,7 +27,7 @@ fn a_reader_precedes_every_later_writer_and_not_only_the_next() {
 fn a_failed_transaction_has_no_intermediate_state_and_is_on_no_cycle() {
     assert_anomalies(&["G1a"], "read-uncommitted", "read-committed", "0 fail x+1 x+2\n--\n1 ok x=1");
     let text = "0 ok x+1\n--\n1 ok x=1\n--\n2 ok x=2\n--\n3 fail x+2";
-    let verdict = assert_anomalies(&["G1a", "incompatible-order"], "", "read-committed", text);
+    let verdict = assert_anomalies(&["future-read", "incompatible-order"], "", "read-committed", text);
     assert_eq!(verdict.stats["suspects"], 0);
 }
 

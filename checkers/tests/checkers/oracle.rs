@@ -3,10 +3,10 @@
 use std::collections::BTreeSet;
 
 use proptest::prelude::*;
-use rashomon_checkers::linearizable::{DataType, Effect, Linearizable};
+use rashomon_checkers::linearizable::{CollectionOp, DataType, Effect, Linearizable};
 use rashomon_checkers::{Budget, Checker};
-use rashomon_core::{Cause, History, Kind, Op, Validity};
-use serde_json::json;
+use rashomon_core::history::Pair;
+use rashomon_core::{Anomaly, Cause, History, Kind, Op, Validity, Value};
 
 /// Below this number of operations the oracle tries every order, even if it leads to a configuration that was
 /// visited before.
@@ -20,19 +20,31 @@ struct Operation<A> {
     ret: Option<u64>,
 }
 
-/// Whether some order of the operations on one key explains them. Tries every order that real time allows,
-/// with every subset of the pending operations. All operations are relaxed except those whose invocations are
-/// in `keep`, if given.
-fn has_order<M: DataType>(mut model: M, history: &History, keep: Option<&[u64]>) -> bool {
+/// Whether some order explains the operations on one key before the event `end`. Tries every order that real
+/// time allows, with every subset of the pending operations. All operations are relaxed except those whose
+/// invocations are in `keep`, if given.
+fn has_order<M: DataType>(mut model: M, history: &History, end: u64, keep: Option<&[u64]>) -> bool {
     let mut operations = Vec::new();
-    for pair in history.pairs().filter(|pair| pair.outcome() != Kind::Fail) {
-        if let Some(action) = model.action(&pair).expect("an operation of the model") {
-            let ret = pair.completion.filter(|op| op.kind == Kind::Ok).map(|op| op.index);
-            if keep.is_none_or(|keep| keep.contains(&pair.invoke.index)) {
-                operations.push(Operation { action, call: pair.invoke.index, ret });
-            } else if !matches!(model.effect(&action), Effect::Read(_) | Effect::ReadOnly) {
-                operations.push(Operation { action, call: 0, ret: None });
+    for mut pair in history.pairs().filter(|pair| pair.outcome() != Kind::Fail && pair.invoke.index < end) {
+        let Some(mut action) = model.action(&pair).expect("an operation of the model") else { continue };
+        let is_read = matches!(model.effect(&action), Effect::Read(_) | Effect::ReadOnly);
+        let is_open = pair.completion.is_some_and(|op| op.index >= end);
+        if is_open {
+            // Its result is not known yet. But like a failed write, a failed cas has no effect.
+            if is_read && model.collection_op(&action) != CollectionOp::FindEmpty {
+                continue;
             }
+            pair.completion = None;
+            // An open acquire explains no other result, whatever its token is.
+            if model.lock_op(&action).is_none() {
+                action = model.action(&pair).expect("an operation of the model").expect("an update");
+            }
+        }
+        let ret = pair.completion.filter(|op| op.kind == Kind::Ok).map(|op| op.index);
+        if keep.is_none_or(|keep| keep.contains(&pair.invoke.index)) {
+            operations.push(Operation { action, call: pair.invoke.index, ret });
+        } else if is_open || !is_read {
+            operations.push(Operation { action, call: 0, ret: None });
         }
     }
     let state = model.initial();
@@ -71,9 +83,7 @@ fn search<M: DataType>(
     false
 }
 
-/// Asserts that the checker agrees with the oracle, and that a core is minimal: with all other operations
-/// relaxed there is no order, and with any one operation of the core relaxed too there is one. A model that
-/// does not reduce cores must show the first impossible result, or a core of any size.
+/// Asserts that the checker agrees with the oracle about the verdict and about its evidence.
 pub(crate) fn assert_agreement<M: DataType + Send + Sync>(
     checker: &Linearizable<M>,
     model: &M,
@@ -83,7 +93,7 @@ pub(crate) fn assert_agreement<M: DataType + Send + Sync>(
         return Ok(());
     }
     let verdict = checker.check(history, &Budget::unlimited());
-    let expected = has_order(model.clone(), history, None);
+    let expected = has_order(model.clone(), history, u64::MAX, None);
     if verdict.cause == Some(Cause::Vacuous) {
         prop_assert!(expected && proves_nothing(model.clone(), history), "{:?}\n{}", verdict, text(history));
         return Ok(());
@@ -96,61 +106,84 @@ pub(crate) fn assert_agreement<M: DataType + Send + Sync>(
         text(history)
     );
     for anomaly in &verdict.anomalies {
-        let core: Vec<u64> = anomaly.details["ops"]
-            .as_array()
-            .expect("ops")
-            .iter()
-            .map(|op| op["invoke"].as_u64().expect("an index"))
-            .collect();
-        if anomaly.name == "two-holders" {
-            // These two acquires are not a core: the proof also needs the earlier acquires, and the times of
-            // releases.
-            let is_acquire = |op: &&Op| op.kind == Kind::Ok && op.f == "acquire";
-            prop_assert_eq!(
-                anomaly.events.iter().filter_map(|index| history.op(*index)).filter(is_acquire).count(),
-                2
-            );
-            let needed = history.pairs().filter(|pair| {
-                pair.invoke.f == "release" || pair.completion.is_some_and(|op| op.index <= anomaly.events[3])
-            });
-            let needed: Vec<u64> = needed.map(|pair| pair.invoke.index).collect();
-            prop_assert!(
-                !has_order(model.clone(), history, Some(&needed)),
-                "{:?}\n{}",
-                anomaly,
-                text(history)
-            );
-            continue;
-        }
-        prop_assert!(!anomaly.because.is_empty());
-        if let Some(call) = anomaly.details.get("illegal").filter(|_| !model.reduces_cores()) {
-            let invoke = history.op(call.as_u64().expect("an index")).expect("an event");
-            let ret = history.partner_of(invoke).expect("a result").index as usize;
-            let has_order_before = |end| has_order(model.clone(), &prefix(history, end), None);
-            prop_assert!(has_order_before(ret) && !has_order_before(ret + 1), "{:?}", anomaly);
-            continue;
-        }
-        let has_order_with = |keep: &[u64]| has_order(model.clone(), history, Some(keep));
-        prop_assert!(!has_order_with(&core), "the core has an order: {:?}\n{}", anomaly, text(history));
-        if !model.reduces_cores() {
-            continue;
-        }
-        prop_assert_eq!(&anomaly.details["minimal"], &json!(true));
-        for one in 0..core.len() {
-            let mut fewer = core.clone();
-            fewer.remove(one);
-            prop_assert!(has_order_with(&fewer), "not minimal without {}: {:?}", core[one], anomaly);
+        if let Err(mistake) = check_evidence(model, history, anomaly) {
+            prop_assert!(false, "{}: {:?}\n{}", mistake, anomaly, text(history));
         }
     }
     Ok(())
 }
 
-/// The events before `end`, without the operations that fail at any time.
-fn prefix(history: &History, end: usize) -> History {
-    let fails =
-        |op: &Op| op.kind == Kind::Fail || history.partner_of(op).is_some_and(|end| end.kind == Kind::Fail);
-    History::excerpt(history.ops()[..end].iter().filter(|op| !fails(op)).cloned().collect())
-        .expect("a history")
+/// Checks that an anomaly marks the first impossible result, and that its evidence proves it.
+fn check_evidence<M: DataType>(model: &M, history: &History, anomaly: &Anomaly) -> Result<(), &'static str> {
+    let require = |holds: bool, mistake| if holds { Ok(()) } else { Err(mistake) };
+    let culprit = anomaly.details["illegal"].as_u64().ok_or("no culprit")?;
+    let end = history.op(culprit).and_then(|op| history.partner_of(op)).ok_or("no result")?.index + 1;
+    let has_order_before = |end, keep: Option<&[u64]>| has_order(model.clone(), history, end, keep);
+    require(!has_order_before(end, None), "the result of the culprit is possible")?;
+    require(has_order_before(end - 1, None), "an earlier result is impossible")?;
+    require(anomaly.because.contains(&format!("(op {culprit})")), "the reason lacks the culprit")?;
+
+    let events = anomaly.events.iter().map(|index| history.op(*index).expect("an event").clone());
+    let evidence = History::excerpt(events.collect()).expect("a history");
+    require(evidence.op(culprit).is_some(), "the evidence lacks the culprit")?;
+    require(evidence.pairs().all(|pair| pair.invoke.index < end), "an operation began after the culprit")?;
+    require(!has_order(model.clone(), &evidence, u64::MAX, None), "the evidence alone has an order")?;
+    if anomaly.name == "two-holders" {
+        return require(evidence.pairs().map(|pair| &pair.invoke.f).eq(["acquire"; 2]), "not two acquires");
+    }
+
+    let core: Vec<u64> = serde_json::from_value(anomaly.details["core"].clone()).expect("indices");
+    // A count has no single writer, and a result that is possible in no state is wrong without its writers.
+    let needs_writers = |pair: &Pair<'_>| {
+        let mut model = model.clone();
+        let action = model.action(pair).expect("an operation of the model");
+        action.is_some_and(|action| {
+            model.name() != "counter" && model.collection_op(&action) != CollectionOp::Impossible
+        })
+    };
+    for reader in evidence.pairs().filter(|pair| core.contains(&pair.invoke.index)).filter(needs_writers) {
+        let end = end.min(reader.completion.map_or(end, |op| op.index));
+        let lacks_writer =
+            |value: &&Value| has_writer(history, value, end) && !has_writer(&evidence, value, end);
+        require(!found(&reader).iter().any(lacks_writer), "a value has no writer")?;
+    }
+    // A recent core holds for any earlier state, and not with the earlier operations relaxed.
+    if !anomaly.details["since"].is_null() {
+        return Ok(());
+    }
+    require(!has_order_before(end, Some(&core)), "the core has an order")?;
+    let is_needed = |op: &u64| {
+        let fewer: Vec<u64> = core.iter().copied().filter(|other| other != op).collect();
+        *op == culprit || has_order_before(end, Some(&fewer))
+    };
+    let is_minimal = || anomaly.details["minimal"] == true && core.iter().all(is_needed);
+    require(!model.reduces_cores() || is_minimal(), "the core is not minimal")
+}
+
+/// The values that an operation on a register or a collection has found.
+fn found<'h>(pair: &Pair<'h>) -> Vec<&'h Value> {
+    let Some(result) = pair.completion.filter(|op| op.kind == Kind::Ok).map(|op| &op.value) else {
+        return Vec::new();
+    };
+    match (pair.invoke.f.as_str(), result) {
+        ("read", Value::Array(elements)) => elements.iter().collect(),
+        ("read" | "dequeue" | "pop" | "poll", _) => vec![result],
+        ("cas", _) if *result != false => vec![&pair.invoke.value[0]],
+        ("contains", Value::Bool(true)) => vec![&pair.invoke.value],
+        _ => Vec::new(),
+    }
+}
+
+/// Whether an operation that began before the event `end` may have written this value.
+fn has_writer(history: &History, value: &Value, end: u64) -> bool {
+    let earlier = history.pairs().filter(|pair| pair.invoke.index < end && pair.outcome() != Kind::Fail);
+    let is_refused =
+        |pair: &Pair<'_>| pair.completion.is_some_and(|op| op.value == false || op.value[1] == false);
+    earlier.filter(|pair| !is_refused(pair)).any(|pair| match (pair.invoke.f.as_str(), &pair.invoke.value) {
+        ("write" | "enqueue" | "push" | "insert" | "add" | "append", written) => written == value,
+        ("cas", both) => both[0] != both[1] && both[1] == *value,
+        _ => false,
+    })
 }
 
 /// The history in the notation for histories written by hand.

@@ -83,5 +83,5 @@ fn no_result_is_blamed_if_finding_the_first_impossible_one_takes_too_long() {
     assert_eq!(verdict.valid, Validity::Invalid, "{}", verdict.summary);
     assert!(checks < 50_000, "{checks}");
     assert!(verdict.summary.ends_with("may be an earlier one"), "{checks}: {}", verdict.summary);
-    assert!(!verdict.anomalies[0].details.contains_key("illegal"));
+    assert_eq!(verdict.anomalies[0].details["illegal"], serde_json::json!([]));
 }

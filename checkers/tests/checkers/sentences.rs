@@ -8,6 +8,7 @@ use rashomon_checkers::linearizable::{DataType, Linearizable};
 use rashomon_checkers::notation::history;
 use rashomon_checkers::{Budget, Checker};
 use rashomon_core::{Validity, Verdict};
+use serde_json::json;
 
 fn check<M: DataType + Default>(text: &str) -> Verdict {
     Linearizable::new(M::default()).check(&history(text), &Budget::unlimited())
@@ -53,7 +54,7 @@ fn a_read_of_a_set_that_is_impossible() {
     assert_anomaly::<GrowOnlySet>(
         &format!("{ADD_1}0 invoke add 7\n0 fail add 7\n{}", read("[1,7]")),
         "dirty-read",
-        "read -> [1,7] (op 4) on n3 contains 7, which was never added: add 7 (op 2) failed and did not take effect",
+        "read -> [1,7] (op 4) on n3 contains 7, which was not added: add 7 (op 2) failed and did not take effect",
     );
     assert_anomaly::<GrowOnlySet>(
         &format!("{ADD_1}{}", read("[1,1]")),
@@ -132,7 +133,7 @@ fn reads_of_a_list_that_are_impossible() {
     let text = format!(
         "{ADDING}2 invoke read\n3 invoke read\n2 ok read [1,2]\n3 ok read [2]\n0 ok add 1\n1 ok add 2"
     );
-    assert_eq!(check::<GrowOnlyList>(&append(&text)).anomalies[0].events, [2, 3, 4, 5]);
+    assert_eq!(check::<GrowOnlyList>(&append(&text)).anomalies[0].details["core"], json!([2, 3]));
 }
 
 #[test]
@@ -147,12 +148,12 @@ fn an_element_whose_operations_contradict_each_other() {
         &format!("{ADD_1}{}", contains(false)),
         "lost-element",
         "contains 1 -> false (op 2) on n3 did not find 1, although add 1 (op 0) had completed before it began, and \
-         nothing removes 1",
+         nothing removed 1 after that",
     );
     assert_anomaly::<ElementSet>(
         &format!("{}{ADD_1}", contains(true)),
         "future-read",
-        "contains 1 -> true (op 0) on n3 found 1 before it was added: add 1 (op 2) began later, and nothing else adds 1",
+        "contains 1 -> true (op 0) on n3 found 1 before it was added: add 1 (op 2) began later",
     );
     assert_anomaly::<ElementSet>(
         "0 invoke add 1\n1 invoke add 1\n0 ok add true\n1 ok add true",
@@ -162,18 +163,13 @@ fn an_element_whose_operations_contradict_each_other() {
     assert_anomaly::<ElementSet>(
         &format!("{ADD_1}0 invoke remove 1\n0 ok remove 1\n{}", contains(true)),
         "stale-read",
-        "contains 1 -> true (op 4) on n3 found 1, although remove 1 (op 2) had completed before it began, and only add \
-         1 (op 0) adds it",
+        "contains 1 -> true (op 4) on n3 found 1, although remove 1 (op 2) had completed before it began, and nothing \
+         added 1 after that",
     );
-    let verdict = check::<ElementSet>(&format!(
-        "{ADD_1}{}{}{}0 invoke remove 1\n",
-        contains(true),
-        contains(false),
-        contains(true)
-    ));
+    let verdict =
+        check::<ElementSet>(&format!("{ADD_1}0 invoke remove 1\n{}{}", contains(false), contains(true)));
     let anomaly = &verdict.anomalies[0];
-    assert_eq!(anomaly.name, "nonlinearizable");
-    assert!(anomaly.because.contains(" is impossible: no order of these"), "{}", anomaly.because);
+    assert_eq!((anomaly.name.as_str(), &anomaly.details["illegal"]), ("stale-read", &json!(5)));
 }
 
 #[test]
@@ -188,7 +184,7 @@ fn an_element_that_was_removed_twice() {
             "duplicate-remove",
             "remove 1 -> true (op 2) and remove 1 -> true (op 3) both removed 1, which was added only once",
         );
-        assert_eq!(verdict.anomalies[0].events, [2, 3, 4, 5]);
+        assert_eq!(verdict.anomalies[0].events, [0, 1, 2, 3, 4, 5]);
     }
 }
 
@@ -207,15 +203,17 @@ fn a_queue_that_is_out_of_order() {
         &format!("{ENQUEUED}1 invoke dequeue\n1 ok dequeue 2\n1 invoke dequeue\n1 ok dequeue 1"),
         "out-of-order",
         "dequeue -> 2 (op 4) by process 1 is out of order: enqueue 1 (op 0) had completed before enqueue 2 (op 2) began, \
-         and 1 was removed only later, by dequeue -> 1 (op 6)",
+         and 1 had not been removed",
     );
-    assert_eq!(verdict.anomalies[0].events, [0, 1, 2, 3, 4, 5, 6, 7]);
+    assert_eq!(verdict.anomalies[0].events, [0, 1, 2, 3, 4, 5]);
     assert_anomaly::<Queue>(
-        &format!("{ENQUEUED}1 invoke dequeue\n1 ok dequeue 2\n2 invoke dequeue\n2 info dequeue"),
-        "nonlinearizable",
-        "dequeue -> 2 (op 4) by process 1 is impossible: no order of these 4 operations explains their results: enqueue 1 \
-         (op 0), enqueue 2 (op 2), dequeue -> 2 (op 4) and dequeue (op 6); the longest possible order ends in the state \
-         [1,2]",
+        &format!(
+            "{ENQUEUED}0 invoke enqueue 3\n0 ok enqueue 3\n2 invoke dequeue\n1 invoke dequeue\n1 ok dequeue 3"
+        ),
+        "out-of-order",
+        "dequeue -> 3 (op 7) by process 1 is impossible: no order of these 4 operations explains their results: enqueue 1 \
+         (op 0), enqueue 2 (op 2), enqueue 3 (op 4) and dequeue -> 3 (op 7); the longest possible order ends in the state \
+         [1,2,3]",
     );
 }
 
@@ -224,7 +222,7 @@ fn dequeues_of_values_that_are_not_in_the_queue() {
     assert_anomaly::<Queue>(
         "0 invoke dequeue\n0 ok dequeue 5",
         "phantom-dequeue",
-        "dequeue -> 5 (op 0) by process 0 returned a value that was never enqueued",
+        "dequeue -> 5 (op 0) by process 0 returned the value 5, which was never enqueued",
     );
     assert_anomaly::<Queue>(
         "0 invoke enqueue 5\n1 invoke dequeue\n1 ok dequeue 5\n1 invoke dequeue\n1 ok dequeue 5",
@@ -234,7 +232,7 @@ fn dequeues_of_values_that_are_not_in_the_queue() {
     assert_anomaly::<Queue>(
         "1 invoke dequeue\n1 ok dequeue 5\n0 invoke enqueue 5\n0 ok enqueue 5",
         "future-dequeue",
-        "dequeue -> 5 (op 0) by process 1 returned the value before it was enqueued: enqueue 5 (op 2) began later",
+        "dequeue -> 5 (op 0) by process 1 returned the value 5 before it was enqueued: enqueue 5 (op 2) began later",
     );
     let verdict = check::<Queue>(&format!("{ENQUEUED}1 invoke dequeue\n1 ok dequeue"));
     assert_eq!((verdict.valid, verdict.anomalies[0].events.len()), (Validity::Invalid, 4), "{verdict:?}");
@@ -255,13 +253,13 @@ fn a_stack_that_is_out_of_order() {
     assert_anomaly::<Stack>(
         &format!("{PUSHED}1 invoke pop\n1 ok pop 1\n1 invoke pop\n1 ok pop 2"),
         "out-of-order",
-        "pop -> 1 (op 4) by process 1 is out of order: push 1 (op 0) had completed before push 2 (op 2) began, and 2 was \
-         removed only later, by pop -> 2 (op 6)",
+        "pop -> 1 (op 4) by process 1 is out of order: push 1 (op 0) had completed before push 2 (op 2) began, and 2 had \
+         not been removed",
     );
     assert_anomaly::<Stack>(
         "0 invoke pop\n0 ok pop 5",
         "phantom-pop",
-        "pop -> 5 (op 0) by process 0 returned a value that was never pushed",
+        "pop -> 5 (op 0) by process 0 returned the value 5, which was never pushed",
     );
     let verdict = check::<Stack>(&format!("{PUSHED}1 invoke pop\n1 ok pop"));
     assert_eq!((verdict.valid, verdict.anomalies[0].events.len()), (Validity::Invalid, 4), "{verdict:?}");
@@ -277,10 +275,10 @@ fn a_priority_queue_that_is_out_of_order() {
     let verdict = assert_anomaly::<PriorityQueue>(
         &format!("{INSERTED}1 invoke poll\n1 ok poll 1"),
         "out-of-order",
-        "poll -> 1 (op 4) by process 1 is out of order: insert 2 (op 2) had completed before it began, and 2 was never \
-         removed",
+        "poll -> 1 (op 4) by process 1 is out of order: insert 2 (op 2) had completed before it began, and 2 had not \
+         been removed",
     );
-    assert_eq!(verdict.anomalies[0].events, [2, 3, 4, 5]);
+    assert_eq!(verdict.anomalies[0].events, [0, 1, 2, 3, 4, 5]);
     assert_anomaly::<PriorityQueue>(
         "0 invoke insert 5\n1 invoke poll\n1 ok poll 5\n1 invoke poll\n1 ok poll 5",
         "duplicate-poll",
@@ -293,20 +291,21 @@ fn a_repeated_value_that_was_removed_once_is_not_called_never_removed() {
     let insert = |value: u32| format!("0 invoke insert {value}\n0 ok insert {value}\n");
     let poll = |value: u32| format!("1 invoke poll\n1 ok poll {value}\n");
     let verdict = check::<PriorityQueue>(&[insert(1), insert(2), insert(2), poll(2), poll(1)].concat());
-    assert_eq!(verdict.anomalies[0].name, "nonlinearizable", "{}", verdict.summary);
-    assert!(verdict.anomalies[0].because.starts_with("poll -> 1 (op 8) "), "{}", verdict.summary);
+    assert_eq!(verdict.anomalies[0].name, "out-of-order", "{}", verdict.summary);
+    let because = &verdict.anomalies[0].because;
+    assert!(because.starts_with("poll -> 1 (op 8) by process 1 is impossible"), "{because}");
 }
 
 #[test]
 fn the_evidence_for_a_counter_that_went_backwards_starts_at_the_earlier_read() {
     let verdict = assert_anomaly::<Counter>(
-        &[ADD_2, ADD_2, &read("4"), ADD_2, &read("4")].concat(),
+        &[ADD_2.repeat(10).as_str(), &read("20"), ADD_2, &read("20")].concat(),
         "nonlinearizable",
-        "read -> 4 (op 8) on n3 is impossible: no order of these 3 operations explains their results: read -> 4 \
-         (op 4), add 2 (op 6) and read -> 4 (op 8); the longest possible order ends in the state 6",
+        "read -> 20 (op 24) on n3 is impossible: no order of these 3 operations explains their results: read -> 20 \
+         (op 20), add 2 (op 22) and read -> 20 (op 24); the longest possible order ends in the state 22",
     );
     let details = &verdict.anomalies[0].details;
-    assert_eq!([&details["initial"], &details["since"], &details["stuck"]], [4, 4, 8]);
+    assert_eq!([&details["initial"], &details["stuck"]], [20, 24]);
 }
 
 #[test]
@@ -328,7 +327,7 @@ fn counters_and_several_registers() {
     let model = MultiRegister::default().with_nil_reading_anything(true);
     assert_eq!(with_model(model, &one), Validity::Valid);
     let initial = "0 invoke read [[\"r\",\"x\",null]]\n0 ok read [[\"r\",\"x\",7]]";
-    let model = MultiRegister::default().with_initial(&serde_json::json!({"x": 7}));
+    let model = MultiRegister::default().with_initial(&json!({"x": 7}));
     assert_eq!(with_model(model, initial), Validity::Valid);
     assert_eq!(check::<MultiRegister>(initial).valid, Validity::Invalid);
 }

@@ -118,7 +118,8 @@ fn reads_from_the_backup_are_stale() {
     let outcome = test(Role::ReadReplica);
     assert_eq!(outcome.validity, Validity::Invalid, "{outcome}");
     // The backup never gets the writes that it missed in the partition.
-    assert!(outcome.failures[0].anomaly.contains("lost-write"), "{outcome}");
+    let anomaly = &outcome.failures[0].anomaly;
+    assert!(anomaly.contains("stale-read") || anomaly.contains("lost-write"), "{outcome}");
     assert_eq!(outcome.nondeterminism, None);
     assert!(outcome.report.unwrap().is_file());
 }

@@ -16,6 +16,9 @@ use crate::describe::{node, returned};
 use crate::undecided::Undecided;
 use sums::Sums;
 
+/// Maximum number of adds in the evidence for a wrong read.
+const CITED_ADDS: usize = 4;
+
 /// Checks a counter that begins at 0, as Jepsen's `counter` does.
 ///
 /// Operations: `add` with a whole number, which may be negative (Jepsen's checker does not allow that);
@@ -47,7 +50,7 @@ impl Decide for Counter {
             reads += counter.reads.len();
             adds += counter.adds.len();
             for ((read, value), bounds) in counter.reads.iter().zip(counter.bounds(true)) {
-                bounds.check(*read, *value, &mut anomalies);
+                bounds.check(*read, *value, &counter, &mut anomalies);
             }
         }
         let facts = format!("{reads} reads, {adds} adds that may have happened");
@@ -119,7 +122,7 @@ impl Decide for EventualCounter {
             let mut agreed: Option<(Pair<'_>, i64)> = None;
             for ((read, value), bounds) in counter.reads.iter().zip(counter.bounds(false)) {
                 let Some(sums) = sums.as_ref().filter(|_| is_final(read)) else {
-                    bounds.check(*read, *value, &mut anomalies);
+                    bounds.check(*read, *value, &counter, &mut anomalies);
                     continue;
                 };
                 final_reads += 1;
@@ -127,7 +130,7 @@ impl Decide for EventualCounter {
                     anomalies.add("wrong-sum", || {
                         let because = format!("{}, but the adds make {sums}", returned(read, *value));
                         let details = [("sums".to_owned(), json!(sums.to_string()))];
-                        anomaly("wrong-sum", because, vec![*read], details)
+                        anomaly("wrong-sum", because, counter.leading_to(*read), details)
                     });
                 } else if read.invoke.index >= quiet_from {
                     let (first, sum) = *agreed.get_or_insert((*read, *value));
@@ -158,7 +161,7 @@ struct Bounds {
 
 impl Bounds {
     /// Reports a result outside of the bounds.
-    fn check(self, read: Pair<'_>, value: i64, anomalies: &mut Anomalies) {
+    fn check<'h>(self, read: Pair<'h>, value: i64, counter: &Operations<'h>, anomalies: &mut Anomalies) {
         let Bounds { least, greatest } = self;
         let name = match i128::from(value) {
             value if value < least => "below-bounds",
@@ -174,7 +177,7 @@ impl Bounds {
             // Use strings, since a sum may exceed the range of JSON numbers.
             let details = [("least", least), ("greatest", greatest)];
             let details = details.map(|(name, sum)| (name.to_owned(), json!(sum.to_string())));
-            anomaly(name, because, vec![read], details)
+            anomaly(name, because, counter.leading_to(read), details)
         });
     }
 }
@@ -211,6 +214,15 @@ impl<'h> Operations<'h> {
             (other, _) => return Err(wrong(&pair, format!("a counter has no operation `{other}`"))),
         }
         Ok(size_of::<(Pair<'_>, i64)>() * 2)
+    }
+
+    /// The evidence for a wrong read: the read before it, the last adds, and the read itself.
+    fn leading_to(&self, read: Pair<'h>) -> Vec<Pair<'h>> {
+        let begun = |list: &[(Pair<'h>, i64)], end| list.partition_point(|(pair, _)| pair.invoke.index < end);
+        let earlier = self.reads[..begun(&self.reads, read.invoke.index)].iter();
+        let previous = earlier.rev().find(|(other, _)| completed(other) < read.invoke.index);
+        let adds = self.adds[..begun(&self.adds, completed(&read))].iter().rev().take(CITED_ADDS);
+        previous.into_iter().chain(adds).map(|(pair, _)| *pair).chain([read]).collect()
     }
 
     /// The sums that a final read may return.

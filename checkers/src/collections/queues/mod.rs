@@ -234,6 +234,8 @@ struct Missing<'a, 'h> {
     lost: Vec<(&'a Element<'h>, Pair<'h>)>,
     /// The operation that found the queue empty and proves the most unexplained losses.
     found_empty: Option<Pair<'h>>,
+    /// All operations that found the queue empty.
+    all_empty: &'a [Pair<'h>],
     /// Number of lost elements that indeterminate dequeues or drains may have taken.
     unseen: usize,
     /// The number of all missing elements.
@@ -264,11 +266,20 @@ impl<'a, 'h> Missing<'a, 'h> {
         let (count, unseen) = found_empty.map_or((0, 0), |empty| (lost(&empty), unseen(&empty)));
         let total = missing.len();
         missing.truncate(count);
-        Missing { lost: missing, found_empty, unseen, total }
+        Missing { lost: missing, found_empty, all_empty: &queue.found_empty, unseen, total }
     }
 
     fn anomaly(&self, element: &Element<'_>, enqueue: Pair<'h>) -> Anomaly {
-        let empty = self.found_empty.map_or(0, |pair| pair.invoke.index);
+        let received = element.dequeues.last().filter(|pair| pair.invoke.f == "receive").copied();
+        // An earlier empty queue proves nothing if the element was only hidden, or may have been taken.
+        let earlier = self.all_empty.partition_point(|empty| empty.invoke.index < completed(&enqueue));
+        let first = self
+            .all_empty
+            .get(earlier)
+            .filter(|_| received.is_none() && self.unseen == 0)
+            .copied()
+            .or(self.found_empty);
+        let [empty, last] = [first, self.found_empty].map(|pair| pair.map_or(0, |pair| pair.invoke.index));
         let others = match self.unseen {
             0 => String::new(),
             unseen => format!(
@@ -276,7 +287,6 @@ impl<'a, 'h> Missing<'a, 'h> {
                 self.lost.len()
             ),
         };
-        let received = element.dequeues.last().filter(|pair| pair.invoke.f == "receive").copied();
         let fate = received.map_or("it was never dequeued".to_owned(), |pair| {
             format!("it was not delivered again after op {}, although no ack removed it", pair.invoke.index)
         });
@@ -285,7 +295,9 @@ impl<'a, 'h> Missing<'a, 'h> {
              {fate}{others}",
             element.value, enqueue.invoke.index
         );
-        let ops = [Some(enqueue), received, self.found_empty].into_iter().flatten().collect();
-        anomaly("lost-element", because, ops, [("element".to_owned(), element.value.clone())])
+        let ops = [Some(enqueue), received, first].into_iter().flatten().collect();
+        let details =
+            [("element".to_owned(), element.value.clone()), ("last_missing".to_owned(), last.into())];
+        anomaly("lost-element", because, ops, details)
     }
 }

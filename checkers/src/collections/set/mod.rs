@@ -267,6 +267,7 @@ impl<'h> Element<'h> {
         let value = &self.value;
         let index = |pair: Option<Pair<'_>>| pair.map_or(0, |pair| pair.invoke.index);
         let add = self.adds.first().copied();
+        let mut details = vec![("element".to_owned(), value.clone())];
         let (ops, because) = match state {
             State::Phantom => {
                 let reason = match add {
@@ -285,7 +286,10 @@ impl<'h> Element<'h> {
                 (vec![add, self.duplicate], because)
             }
             State::Lost | State::Stale | State::Stable | State::NeverRead => {
-                let Visibility { known, last_shown, last_missing, .. } = self.visibility;
+                let Visibility { known, last_shown, last_missing, first_missing } = self.visibility;
+                details.extend(
+                    (state == State::Lost).then(|| ("last_missing".to_owned(), index(last_missing).into())),
+                );
                 let known_by = known.map_or_else(String::new, |known| match known.invoke.f.as_str() {
                     "read" => format!("a read (op {}) returned {value}", known.invoke.index),
                     add => format!("{add} {value} (op {}) was acknowledged", known.invoke.index),
@@ -295,16 +299,20 @@ impl<'h> Element<'h> {
                     (_, Some(last)) => format!("and neither did any read after op {}", last.invoke.index),
                     (_, None) => "and neither did any other read".to_owned(),
                 };
-                let from = last_missing.as_ref().and_then(node);
+                let from = first_missing.as_ref().and_then(node);
                 let from = from.map_or_else(String::new, |node| format!(" from {node}"));
                 let because = format!(
                     "{known_by}, but a later read{from} (op {}) did not return it, {others}",
-                    index(last_missing)
+                    index(first_missing)
                 );
-                (vec![known, last_shown, last_missing], because)
+                let is_earlier =
+                    |op: &Pair<'_>| first_missing.is_some_and(|read| op.invoke.index < completed(&read));
+                let add = self.adds.iter().copied().find(|add| add.outcome() != Kind::Fail);
+                let add = add.filter(|_| known.is_some_and(|known| known.invoke.f == "read"));
+                (vec![add.filter(is_earlier), known, last_shown.filter(is_earlier), first_missing], because)
             }
         };
         let ops = ops.into_iter().flatten().collect();
-        anomaly(name, because, ops, [("element".to_owned(), value.clone())])
+        anomaly(name, because, ops, details)
     }
 }

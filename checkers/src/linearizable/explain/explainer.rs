@@ -2,66 +2,114 @@
 //! that all explanations share.
 
 use rashomon_core::history::Pair;
-use rashomon_core::{HistoryError, Kind};
+use rashomon_core::{HistoryError, Kind, Value};
 
 use crate::archive::{Archive, Excerpt};
-use crate::describe::{describe, node, short};
+use crate::describe::{describe, node, operation, short};
+use crate::linearizable::evidence::Evidence;
 use crate::linearizable::key_history::{KeyHistory, NEVER, Operation};
-use crate::linearizable::minimal_core::{Core, PrefixEnd};
 use crate::linearizable::search::FarthestConfiguration;
 use crate::linearizable::{CollectionOp, ObjectType};
 
 /// Maximum number of operations that a sentence lists.
 const LISTED: usize = 6;
 
-/// The name of an anomaly, and the reason in words.
-pub(in crate::linearizable) type Explanation = (String, String);
+/// The name of a violation that has no better one.
+pub(super) const GENERAL: &str = "nonlinearizable";
 
-#[expect(clippy::unnecessary_wraps, reason = "each pattern of anomalies has an explanation or none")]
-pub(super) fn found(name: impl Into<String>, because: String) -> Option<Explanation> {
-    Some((name.into(), because))
+/// The name of an anomaly, and the reason in words.
+pub(in crate::linearizable) struct Explanation {
+    pub(in crate::linearizable) name: String,
+    pub(in crate::linearizable) because: String,
+    /// One more operation for the evidence, such as a write that failed, in the form of the details.
+    pub(in crate::linearizable) source: Option<Value>,
 }
 
-/// Explains why a core has no order, as specifically as possible. `attempt` is the longest order of its
+impl Explanation {
+    pub(super) fn new(name: impl Into<String>, because: String) -> Explanation {
+        Explanation { name: name.into(), because, source: None }
+    }
+}
+
+/// Explains why the evidence has no order, as specifically as possible. `attempt` is the longest order of its
 /// operations.
 pub(in crate::linearizable) fn explain(
     archive: &dyn Archive,
     excerpt: &Excerpt,
     history: &KeyHistory,
-    core: &Core,
+    evidence: &Evidence,
     attempt: &FarthestConfiguration,
 ) -> Result<Explanation, HistoryError> {
-    let operations = core.ops.iter().map(|op| history.operations[*op]).collect();
-    let ops = core.ops.iter().map(|op| history.object.collection_op(*op)).collect();
-    let explainer = Explainer { excerpt, history, core: operations, ops };
-    if let Some(end) = core.prefix_end {
-        let because = explainer.no_order_of_prefix(end, core.left_out, attempt);
-        return Ok(("nonlinearizable".to_owned(), because));
+    let Evidence { core, .. } = evidence;
+    let culprit = history.operations[core.culprit];
+    let in_prefix = |op: &usize| {
+        let operation = history.operations[*op];
+        Operation { ret: if operation.ret > culprit.ret { NEVER } else { operation.ret }, ..operation }
+    };
+    let explainer = Explainer {
+        archive,
+        excerpt,
+        history,
+        evidence,
+        attempt,
+        culprit,
+        core: core.ops.iter().map(in_prefix).collect(),
+        ops: core.ops.iter().map(|op| history.object.collection_op(*op)).collect(),
+    };
+    if core.is_prefix {
+        return Ok(Explanation::new(GENERAL, explainer.no_order_of_prefix()));
     }
-    if core.left_out > 0 {
-        // Without the earlier operations, the state in which `attempt` ends would be wrong.
-        let because =
-            format!("{}; {} earlier operations belong to them", explainer.no_order_of(""), core.left_out);
-        return Ok(("nonlinearizable".to_owned(), because));
-    }
-    let explanation = match history.object.object_type() {
+    match history.object.object_type() {
         // A lock has no reads or writes.
-        ObjectType::Register if history.object.lock_op(0).is_some() => None,
-        ObjectType::Register => explainer.register(archive)?,
+        ObjectType::Register if history.object.lock_op(0).is_some() => Ok(explainer.no_order(GENERAL)),
+        ObjectType::Register => explainer.register(),
         ObjectType::Queue | ObjectType::Stack | ObjectType::PriorityQueue => explainer.queue(),
         ObjectType::Set => explainer.set_element(),
-        ObjectType::GrowOnlySet | ObjectType::GrowOnlyList => explainer.grow_only(archive)?,
-    };
-    Ok(explanation.unwrap_or_else(|| explainer.no_order(attempt)))
+        ObjectType::GrowOnlySet | ObjectType::GrowOnlyList => explainer.grow_only(),
+    }
 }
 
 pub(super) struct Explainer<'a> {
-    pub(super) excerpt: &'a Excerpt,
+    pub(super) archive: &'a dyn Archive,
+    excerpt: &'a Excerpt,
+    /// The whole history of the key, also after the culprit.
     pub(super) history: &'a KeyHistory,
-    /// The operations that prove the violation, in the order of their calls.
+    evidence: &'a Evidence,
+    attempt: &'a FarthestConfiguration,
+    pub(super) culprit: Operation,
+    /// The operations that prove the violation, in the order of their calls. Those that returned after the
+    /// culprit are pending.
     pub(super) core: Vec<Operation>,
     /// What each operation of `core` does to a collection.
     pub(super) ops: Vec<CollectionOp>,
+}
+
+/// The names for a value that no operation had written when the culprit found it.
+pub(super) struct Unwritten<'a> {
+    /// Says what the culprit found: `read -> 5 (op 2) on n1 found the value 5`.
+    pub(super) fact: String,
+    /// What an update does to a value: `written`, `enqueued`.
+    pub(super) verb: &'a str,
+    /// The name if an update with the value had failed.
+    pub(super) failed: &'a str,
+    /// The name if one began only later.
+    pub(super) later: &'a str,
+    /// The name if there is none.
+    pub(super) never: &'a str,
+}
+
+/// Names an operation in an explanation: `write 9 (op 790)`.
+fn name(pair: &Pair<'_>) -> String {
+    format!("{} (op {})", describe(pair), pair.invoke.index)
+}
+
+/// Names an operation with its node, as in `read -> 7 (op 812) on n3`, or with its process if the node is
+/// unknown.
+pub(super) fn full_name(pair: &Pair<'_>) -> String {
+    match node(pair) {
+        Some(node) => format!("{} on {node}", name(pair)),
+        None => format!("{} by process {}", name(pair), pair.invoke.process),
+    }
 }
 
 impl<'a> Explainer<'a> {
@@ -69,49 +117,75 @@ impl<'a> Explainer<'a> {
         self.excerpt.pair(operation.call)
     }
 
-    /// Names an operation in an explanation: `write 9 (op 790)`.
     pub(super) fn name(&self, operation: &Operation) -> String {
-        format!("{} (op {})", describe(&self.pair(operation)), operation.call)
+        name(&self.pair(operation))
     }
 
-    /// Names an operation with its node, as in `read -> 7 (op 812) on n3`, or with its process if the node is
-    /// unknown.
     pub(super) fn full_name(&self, operation: &Operation) -> String {
-        let pair = self.pair(operation);
-        match node(&pair) {
-            Some(node) => format!("{} on {node}", self.name(operation)),
-            None => format!("{} by process {}", self.name(operation), pair.invoke.process),
-        }
+        full_name(&self.pair(operation))
+    }
+
+    /// The operations of the key that began before the culprit ended.
+    pub(super) fn prefix(&self) -> &'a [Operation] {
+        &self.history.operations[..self.history.called_before(self.culprit.ret)]
+    }
+
+    /// The same operations, each with what it does to a collection.
+    pub(super) fn prefix_ops(&self) -> impl Iterator<Item = (&'a Operation, CollectionOp)> {
+        self.prefix().iter().zip(self.history.collection_ops())
+    }
+
+    /// The index of an operation in the history of the key.
+    pub(super) fn index(&self, operation: &Operation) -> usize {
+        self.history.called_before(operation.call)
+    }
+
+    /// The operations of the core besides the culprit.
+    pub(super) fn others(&self) -> Vec<Operation> {
+        self.core.iter().filter(|operation| **operation != self.culprit).copied().collect()
     }
 
     pub(super) fn state(&self, state: u32) -> String {
         short(&self.history.object.show(state))
     }
 
-    /// Lists operations in a sentence: `write 1 (op 0), write 2 (op 2) and read -> 3 (op 4)`.
+    /// Lists operations in a sentence: `write 1 (op 0), write 2 (op 2) and read -> 3 (op 4)`. Of many, it names
+    /// the last ones.
     pub(super) fn list(&self, operations: &[Operation]) -> String {
-        let names: Vec<String> =
-            operations.iter().take(LISTED).map(|operation| self.name(operation)).collect();
+        let (earlier, listed) = operations.split_at(operations.len().saturating_sub(LISTED));
+        let earlier = (!earlier.is_empty()).then(|| format!("{} earlier", earlier.len()));
+        let names: Vec<String> = earlier.into_iter().chain(listed.iter().map(|one| self.name(one))).collect();
         match names.as_slice() {
-            _ if operations.len() > LISTED => {
-                format!("{} and {} more", names.join(", "), operations.len() - LISTED)
-            }
             [first @ .., last] if !first.is_empty() => format!("{} and {last}", first.join(", ")),
             names => names.concat(),
         }
     }
 
-    /// The general explanation, for violations that match no known pattern.
-    fn no_order(&self, attempt: &FarthestConfiguration) -> Explanation {
-        let end = self.impossible().map(|operation| self.last_state(operation, attempt)).unwrap_or_default();
-        ("nonlinearizable".to_owned(), format!("{}{end}", self.no_order_of("")))
+    /// The general explanation, for a core of no known shape. It reads like `dequeue -> 2 (op 4) on n1 is
+    /// impossible: no order of these 4 operations explains their results: ...`.
+    pub(super) fn no_order(&self, name: &str) -> Explanation {
+        let culprit = self.full_name(&self.culprit);
+        let all: Vec<Operation> = self.evidence.ops.iter().map(|op| self.history.operations[*op]).collect();
+        let reason = match all.len() {
+            1 => format!("no order of the other operations explains {culprit}"),
+            several => format!(
+                "{culprit} is impossible: no order of these {several} operations explains their results: {}",
+                self.list(&all)
+            ),
+        };
+        let end = match self.evidence.core.left_out {
+            0 if all.len() == 1 => String::new(),
+            0 => self.last_state(),
+            // Without the earlier operations, the last state would be wrong.
+            left_out => format!("; {left_out} earlier operations belong to them"),
+        };
+        Explanation::new(name, reason + &end)
     }
 
     /// The explanation for a prefix that was not reduced.
-    fn no_order_of_prefix(&self, end: PrefixEnd, left_out: usize, attempt: &FarthestConfiguration) -> String {
-        let last = &self.history.operations[end.op];
-        let (name, count) = (self.full_name(last), self.core.len() + left_out);
-        if !end.is_impossible {
+    fn no_order_of_prefix(&self) -> String {
+        let (name, count) = (self.full_name(&self.culprit), self.core.len() + self.evidence.core.left_out);
+        if !self.evidence.core.is_certain {
             return format!(
                 "no order of the {count} operations up to the return of {name} explains their results; the first \
                  impossible result may be an earlier one"
@@ -121,67 +195,62 @@ impl<'a> Explainer<'a> {
             1 => "the initial state does not allow its result".to_owned(),
             _ => format!("no order of the {count} operations up to its return explains their results"),
         };
-        format!("{name} is impossible: {reason}{}", self.last_state(last, attempt))
+        format!("{name} is impossible: {reason}{}", self.last_state())
     }
 
-    /// A clause with the state in which `attempt` got stuck. Empty if it got stuck at another operation.
-    fn last_state(&self, impossible: &Operation, attempt: &FarthestConfiguration) -> String {
-        if impossible.ret == attempt.blocking_return {
-            format!("; the longest possible order ends in the state {}", self.state(attempt.state))
+    /// A clause with the state in which the longest order got stuck. Empty if that was not at the culprit.
+    fn last_state(&self) -> String {
+        if self.culprit.ret == self.attempt.blocking_return {
+            format!("; the longest possible order ends in the state {}", self.state(self.attempt.state))
         } else {
             String::new()
         }
     }
 
-    /// The operation to show as impossible: the last one that returned a result. The set of operations is
-    /// minimal, so the others would have a valid order without that result.
-    fn impossible(&self) -> Option<&Operation> {
-        let has_result = |operation: &Operation| {
-            let op = self.history.operations.partition_point(|other| other.call < operation.call);
-            !self.history.object.is_blind(op)
-        };
-        let completed = self.core.iter().filter(|operation| operation.ret != NEVER);
-        completed.max_by_key(|operation| (has_result(operation), operation.ret))
-    }
-
-    /// Formats a sentence such as `dequeue -> 2 (op 4) on n1 is impossible: no order of these 4 operations
-    /// explains their results: ...`. `object` is inserted after the word "operations".
-    pub(super) fn no_order_of(&self, object: &str) -> String {
-        let impossible = self.impossible().map_or_else(String::new, |operation| self.full_name(operation));
-        match self.core.len() {
-            1 => format!("no order of the other operations explains {impossible}"),
-            several => format!(
-                "{impossible} is impossible: no order of these {several} operations{object} explains their results: {}",
-                self.list(&self.core)
-            ),
-        }
-    }
-
-    /// Explains a result with a value that no operation wrote or added; `fact` describes it. If a failed
-    /// operation matches `is_source`, this is a dirty read; otherwise a garbage read.
+    /// Explains a value that no operation had written when the culprit ended. `is_source` recognizes the
+    /// updates with that value.
     pub(super) fn unwritten(
         &self,
-        fact: String,
-        archive: &dyn Archive,
+        names: &Unwritten<'_>,
         mut is_source: impl FnMut(&Pair<'_>) -> bool,
-    ) -> Result<Option<Explanation>, HistoryError> {
-        let mut failed: Option<(u64, String)> = None;
-        archive.for_each(&mut |pair| {
-            if pair.outcome() == Kind::Fail
-                && pair.invoke.key == self.history.key
-                && failed.as_ref().is_none_or(|(call, _)| pair.invoke.index < *call)
-                && is_source(pair)
-            {
-                failed = Some((pair.invoke.index, describe(pair)));
+    ) -> Result<Explanation, HistoryError> {
+        let end = u64::from(self.culprit.ret);
+        // The last source that failed, and the first that began too late.
+        let (mut failed, mut later) = (None::<(u64, String, Value)>, None::<(u64, String)>);
+        self.archive.for_each(&mut |pair| {
+            let (call, has_failed) = (pair.invoke.index, pair.outcome() == Kind::Fail);
+            let is_nearer = if call < end {
+                has_failed && failed.as_ref().is_none_or(|(other, ..)| *other < call)
+            } else {
+                !has_failed && later.as_ref().is_none_or(|(other, _)| call < *other)
+            };
+            if is_nearer && pair.invoke.key == self.history.key && is_source(pair) {
+                if has_failed {
+                    failed = Some((call, name(pair), operation(pair)));
+                } else {
+                    later = Some((call, name(pair)));
+                }
             }
         })?;
-        Ok(match failed {
-            Some((call, operation)) => {
-                let reason = format!("{operation} (op {call}) failed and did not take effect");
-                found("dirty-read", format!("{fact}: {reason}"))
+        let Unwritten { fact, verb, .. } = names;
+        Ok(match (failed, later) {
+            (Some((_, source, failed)), _) => {
+                let because =
+                    format!("{fact}, which was not {verb}: {source} failed and did not take effect");
+                Explanation { source: Some(failed), ..Explanation::new(names.failed, because) }
             }
-            None => found("garbage-read", fact),
+            (None, Some((_, source))) => {
+                Explanation::new(names.later, format!("{fact} before it was {verb}: {source} began later"))
+            }
+            (None, None) => Explanation::new(names.never, format!("{fact}, which was never {verb}")),
         })
+    }
+}
+
+impl<'a> Unwritten<'a> {
+    /// The names for the result of a read.
+    pub(super) fn read(fact: String, verb: &'a str) -> Unwritten<'a> {
+        Unwritten { fact, verb, failed: "dirty-read", later: "future-read", never: "garbage-read" }
     }
 }
 

@@ -8,7 +8,7 @@ use std::collections::{BTreeMap, VecDeque};
 
 use rashomon_core::{Anomaly, HistoryError, Map};
 
-use super::explainer::Explainer;
+use super::explainer::full_name;
 use crate::archive::{Archive, Excerpt};
 use crate::describe::operation;
 use crate::linearizable::LockOp;
@@ -21,8 +21,7 @@ pub(in crate::linearizable) fn two_holders(
 ) -> Result<Option<Anomaly>, HistoryError> {
     let Some(both @ [first, second]) = overlap(history) else { return Ok(None) };
     let excerpt = Excerpt::new(archive, both.iter().map(|acquire| acquire.call))?;
-    let explainer = Explainer { excerpt: &excerpt, history, core: Vec::new(), ops: Vec::new() };
-    let [one, two] = both.map(|acquire| explainer.full_name(&acquire));
+    let [one, two] = both.map(|acquire| full_name(&excerpt.pair(acquire.call)));
     let mut events = [first.call, first.ret, second.call, second.ret].map(u64::from);
     events.sort_unstable();
     Ok(Some(Anomaly {
@@ -33,7 +32,8 @@ pub(in crate::linearizable) fn two_holders(
         because: format!("{one} and {two} both took the lock, and neither holder had begun to release it"),
         details: Map::from_iter([
             ("model".to_owned(), history.object.model_name().into()),
-            ("ops".to_owned(), both.iter().map(|acquire| operation(&explainer.pair(acquire))).collect()),
+            ("ops".to_owned(), both.iter().map(|acquire| operation(&excerpt.pair(acquire.call))).collect()),
+            ("illegal".to_owned(), second.call.into()),
             ("minimal".to_owned(), false.into()),
         ]),
     }))

@@ -2,67 +2,64 @@
 
 use rashomon_core::{HistoryError, Value};
 
-use super::explainer::{Explainer, Explanation, found, times};
-use crate::archive::Archive;
+use super::explainer::{Explainer, Explanation, GENERAL, Unwritten, times};
 use crate::linearizable::Effect;
 use crate::linearizable::key_history::{NEVER, Operation};
 
 impl Explainer<'_> {
-    /// Explains the violation if it matches a known pattern of a register, such as a stale read.
-    pub(super) fn register(&self, archive: &dyn Archive) -> Result<Option<Explanation>, HistoryError> {
-        if self.history.operations.iter().any(|operation| operation.effect == Effect::Unknown) {
+    /// Explains the violation of a register.
+    pub(super) fn register(&self) -> Result<Explanation, HistoryError> {
+        let Some(state) = self.culprit.effect.required_state() else { return Ok(self.no_order(GENERAL)) };
+        if self.prefix().iter().any(|operation| operation.effect == Effect::Unknown) {
             // Any operation may have written any value.
-            return Ok(self.lost_append());
+            return Ok(self.lost_append(state).unwrap_or_else(|| self.no_order(GENERAL)));
         }
-        if let [read] = self.core.as_slice()
-            && let Some(state) = read.effect.required_state()
-            && self.occurrences(state) == 0
-        {
-            let (name, value) = (self.full_name(read), self.state(state));
-            let fact = format!("{name} found the value {value}, which was never written");
-            return self.unwritten(fact, archive, self.history.object.recognize_writes(state));
+        if !self.was_held(state) {
+            if self.occurrences(state) > 0 {
+                return Ok(self.no_order(GENERAL));
+            }
+            let fact = format!("{} found the value {}", self.full_name(&self.culprit), self.state(state));
+            return self
+                .unwritten(&Unwritten::read(fact, "written"), self.history.object.recognize_writes(state));
         }
-        let explanation = self.future_read().or_else(|| self.lost_update()).or_else(|| self.stale_read());
-        Ok(explanation.or_else(|| self.value_that_came_back()))
+        let known = self.lost_update(state).or_else(|| self.stale_read(state));
+        Ok(known
+            .or_else(|| self.value_that_came_back(state))
+            .unwrap_or_else(|| self.no_order(self.name_of_old_value())))
     }
 
-    /// How many times the object may have entered a state, including the initial one.
+    /// Whether the object had certainly been in a state before the culprit found it. The result is then
+    /// impossible only because that state was replaced.
+    fn was_held(&self, state: u32) -> bool {
+        let shows = |operation: &Operation| {
+            let Operation { ret, effect, .. } = *operation;
+            ret < self.culprit.ret
+                && [effect.resulting_state(), effect.required_state()].contains(&Some(state))
+        };
+        state == self.history.initial || self.prefix().iter().rev().any(shows)
+    }
+
+    /// How many times the object may have entered a state before the culprit ended, including the initial one.
     fn occurrences(&self, state: u32) -> usize {
         let leads = |operation: &&Operation| operation.effect.resulting_state() == Some(state);
-        self.history.operations.iter().filter(leads).count() + usize::from(state == self.history.initial)
+        self.prefix().iter().filter(leads).count() + usize::from(state == self.history.initial)
     }
 
-    /// A read found a value before any write of it was called.
-    fn future_read(&self) -> Option<Explanation> {
-        let (read, writes) = self.core.split_first()?;
-        let state = read.effect.required_state()?;
-        let is_later = |operation: &Operation| {
-            operation.effect.resulting_state() == Some(state) && operation.call > read.ret
-        };
-        if writes.is_empty() || !writes.iter().all(is_later) {
-            return None;
-        }
-        let (name, value, writes) = (self.full_name(read), self.state(state), self.list(writes));
-        found(
-            "future-read",
-            format!("{name} found the value {value} before it was written: {writes} began later"),
-        )
+    /// The name if the culprit has found a value that had been replaced.
+    fn name_of_old_value(&self) -> &'static str {
+        if matches!(self.culprit.effect, Effect::Cas(..)) { "lost-update" } else { "stale-read" }
     }
 
     /// Several updates replaced the same version.
-    fn lost_update(&self) -> Option<Explanation> {
-        let replaced = |operation: &Operation| match operation.effect {
-            Effect::Cas(from, _) if operation.ret != NEVER => Some(from),
-            _ => None,
+    fn lost_update(&self, state: u32) -> Option<Explanation> {
+        let replaces = |operation: &Operation| {
+            operation.ret != NEVER && matches!(operation.effect, Effect::Cas(from, _) if from == state)
         };
-        let state = self.core.iter().find_map(replaced)?;
-        let (updates, others): (Vec<Operation>, Vec<Operation>) =
-            self.core.iter().partition(|operation| replaced(operation) == Some(state));
-        let occurrences = self.occurrences(state);
-        let writes = |operation: &Operation| operation.effect.resulting_state() == Some(state);
-        if updates.len() < 2 || occurrences >= updates.len() || !others.iter().all(writes) {
+        let updates: Vec<Operation> = self.core.iter().copied().filter(replaces).collect();
+        if updates.len() < 2 || !replaces(&self.culprit) {
             return None;
         }
+        let occurrences = Some(self.occurrences(state)).filter(|count| *count < updates.len())?;
         let because = format!(
             "{} {} replaced the value {}, which was present only {}: one of the updates was lost",
             self.list(&updates),
@@ -70,57 +67,60 @@ impl Explainer<'_> {
             self.state(state),
             times(occurrences)
         );
-        found("lost-update", because)
+        Some(Explanation::new("lost-update", because))
     }
 
     /// A value had been replaced before the read of it began.
-    fn stale_read(&self) -> Option<Explanation> {
-        let (read, others) = self.core.split_last()?;
-        let state = read.effect.required_state()?;
-        let (newer, seen) = others.iter().find_map(|newer| {
-            let seen = newer.effect.resulting_state().or(newer.effect.required_state())?;
-            let wrote_before = |other: &Operation| {
-                other.effect.resulting_state() == Some(state) && other.ret < newer.call.min(read.call)
-            };
-            let is_newer = seen != state && newer.ret < read.call;
+    fn stale_read(&self, state: u32) -> Option<Explanation> {
+        let (read, others) = (&self.culprit, self.others());
+        let newer = others.iter().find(|newer| {
+            let seen = newer.effect.resulting_state().or(newer.effect.required_state());
+            let wrote_before =
+                |other: &Operation| other.effect.resulting_state() == Some(state) && other.ret < newer.call;
             let mut rest = others.iter().filter(|other| other.call != newer.call);
-            (is_newer && rest.all(wrote_before)).then_some((newer, seen))
+            seen.is_some_and(|seen| seen != state) && newer.ret < read.call && rest.all(wrote_before)
         })?;
         let (name, value, newer_name) = (self.full_name(read), self.state(state), self.name(newer));
         let because = format!(
             "{name} found the old value {value}, although {newer_name} had completed before it began and nothing wrote \
              {value} after that"
         );
-        found(self.name_of_stale_read(read, newer, state, seen), because)
+        let is_lost = read.effect.is_read_only() && self.is_lost(newer, state);
+        Some(Explanation::new(if is_lost { "lost-write" } else { self.name_of_old_value() }, because))
     }
 
-    /// A write is *lost* if no read found its value and the last read still found the old one. Otherwise the
-    /// read is stale.
-    fn name_of_stale_read(&self, read: &Operation, newer: &Operation, state: u32, seen: u32) -> &'static str {
-        if matches!(read.effect, Effect::Cas(..)) {
-            return "lost-update";
+    /// A write is *lost* if the old value stays: from its own write to the end of the history, every result has
+    /// that value, although nothing writes it again. Otherwise the read is stale.
+    fn is_lost(&self, newer: &Operation, old: u32) -> bool {
+        let Some(new) = newer.effect.resulting_state() else { return false };
+        let all = || self.history.operations.iter().rev();
+        let writes_old = |operation: &&Operation| operation.effect.resulting_state() == Some(old);
+        let written =
+            all().filter(writes_old).find(|write| write.ret < newer.call).map_or(0, |write| write.ret);
+        let results = || {
+            all().filter(|operation| operation.ret != NEVER && operation.effect.required_state().is_some())
+        };
+        let shows_other = |operation: &Operation| match operation.effect.required_state() {
+            Some(found) if found == new => operation.ret > newer.call,
+            found => found != Some(old) && operation.call > written,
+        };
+        if results().any(shows_other) {
+            return false;
         }
-        let definite = self.history.operations.iter().filter(|operation| operation.ret != NEVER);
-        let reads =
-            definite.filter_map(|operation| Some((operation.ret, operation.effect.required_state()?)));
-        let was_seen = reads.clone().any(|(_, found)| found == seen);
-        let last_read = reads.max_by_key(|(ret, _)| *ret).map(|(_, found)| found);
-        let is_lost = newer.effect.resulting_state().is_some() && !was_seen && last_read == Some(state);
-        if is_lost { "lost-write" } else { "stale-read" }
+        let last = results().map(|operation| operation.ret).max().unwrap_or(0);
+        !all().filter(writes_old).any(|write| (self.culprit.ret..last).contains(&write.call))
     }
 
     /// A value was replaced and then found again, although it was written only once.
-    fn value_that_came_back(&self) -> Option<Explanation> {
-        let [first, between, last] = self.core.as_slice() else { return None };
-        let state = first.effect.required_state()?;
+    fn value_that_came_back(&self, state: u32) -> Option<Explanation> {
+        let [first, between] = self.others()[..] else { return None };
         let written = between.effect.resulting_state();
         let seen = written.or(between.effect.required_state())?;
-        if last.effect.required_state() != Some(state)
-            || last.ret == NEVER
+        if first.effect.required_state() != Some(state)
             || seen == state
             || between.effect.required_state() == Some(state)
             || first.ret > between.call
-            || between.ret > last.call
+            || between.ret > self.culprit.call
             || self.occurrences(state) != 1
         {
             return None;
@@ -129,31 +129,32 @@ impl Explainer<'_> {
         let because = format!(
             "the value {value} came back without being written again: {} found it, then {} {} {}, and then {} found \
              {value} again",
-            self.name(first),
-            self.name(between),
+            self.name(&first),
+            self.name(&between),
             if written.is_some() { "wrote" } else { "found" },
             self.state(seen),
-            self.full_name(last)
+            self.full_name(&self.culprit)
         );
-        found("stale-read", because)
+        Some(Explanation::new(self.name_of_old_value(), because))
     }
 
-    /// A text was appended before the read began, but is not in its result.
-    fn lost_append(&self) -> Option<Explanation> {
-        let [one, two] = self.core.as_slice() else { return None };
-        let (append, read) = if one.effect == Effect::Unknown { (one, two) } else { (two, one) };
-        let text = self.history.object.show(read.effect.required_state()?);
-        let added = &self.pair(append).invoke.value;
-        let (Value::String(text), Value::String(part)) = (&text, added) else { return None };
-        let is_replaced =
-            self.history.operations.iter().any(|operation| operation.effect.resulting_state().is_some());
-        if append.effect != Effect::Unknown || append.ret >= read.call || text.contains(part) || is_replaced {
+    /// A text was appended before the read began, but its result lacks it.
+    fn lost_append(&self, state: u32) -> Option<Explanation> {
+        let Value::String(text) = self.history.object.show(state) else { return None };
+        if self.prefix().iter().any(|operation| operation.effect.resulting_state().is_some()) {
             return None;
         }
-        let (name, append) = (self.full_name(read), self.name(append));
+        let is_due = |append: &&Operation| append.effect == Effect::Unknown && append.ret < self.culprit.call;
+        let (added, appends) = self.core.iter().filter(is_due).find_map(|append| {
+            let added = &self.pair(append).invoke.value;
+            let is_equal = |other: &&Operation| self.pair(other).invoke.value == *added;
+            let equal: Vec<Operation> = self.core.iter().filter(is_due).filter(is_equal).copied().collect();
+            (text.matches(added.as_str()?).count() < equal.len()).then_some((added, equal))
+        })?;
+        let (name, appends) = (self.full_name(&self.culprit), self.list(&appends));
         let because = format!(
-            "{name} lacks {added}, although {append} had completed before it began, and nothing replaced the value"
+            "{name} lacks {added}, although {appends} had completed before it began, and nothing replaced the value"
         );
-        found("lost-write", because)
+        Some(Explanation::new("lost-write", because))
     }
 }

@@ -148,6 +148,13 @@ impl DataType for Bank {
         }
     }
 
+    fn written_value(&self, update: &BankAction, reader: &BankAction) -> Option<u64> {
+        let (BankAction::Transfer(transfer), BankAction::Read(accounts)) = (update, reader) else {
+            return None;
+        };
+        accounts.iter().any(|account| account.has(transfer.id)).then_some(transfer.id)
+    }
+
     fn show(&self, state: &Self::State) -> Value {
         let accounts: BTreeMap<String, Value> = state
             .iter()

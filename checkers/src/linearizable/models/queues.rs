@@ -179,6 +179,10 @@ impl<C: Contents> DataType for Buffer<C> {
         true
     }
 
+    fn step_ignoring_result(&self, state: &Arc<C>, action: &CollectionOp) -> Option<Arc<C>> {
+        action.has_removal_result().then(|| self.step(state, &CollectionOp::RemoveUnknown))?
+    }
+
     fn object_type(&self) -> ObjectType {
         C::TYPE
     }

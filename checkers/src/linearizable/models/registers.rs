@@ -276,6 +276,24 @@ impl DataType for MultiRegister {
         action.iter().all(|micro_op| matches!(micro_op, RegisterMicroOp::Write(..)))
     }
 
+    fn step_ignoring_result(&self, state: &Self::State, action: &Self::Action) -> Option<Self::State> {
+        let is_write = |micro_op: &RegisterMicroOp| matches!(micro_op, RegisterMicroOp::Write(..));
+        let writes: MultiRegisterAction = action.iter().copied().filter(is_write).collect();
+        (1..action.len()).contains(&writes.len()).then(|| self.step(state, &writes))?
+    }
+
+    fn written_value(&self, update: &Self::Action, reader: &Self::Action) -> Option<u64> {
+        let is_written = |micro_op: &RegisterMicroOp| match *micro_op {
+            RegisterMicroOp::Read(register, value) => {
+                update.contains(&RegisterMicroOp::Write(register, value))
+            }
+            RegisterMicroOp::Write(..) => false,
+        };
+        // An update that wrote several values must not hide the writer of only one of them.
+        let written = reader.iter().zip(0..u64::BITS).filter(|(micro_op, _)| is_written(micro_op));
+        written.map(|(_, position)| 1 << position).reduce(|all, bit| all | bit)
+    }
+
     /// A transaction without a response only writes. It matters only if one of its values was read.
     fn unobserved<'a>(
         &self,
@@ -403,6 +421,14 @@ impl DataType for Kv {
             }
         }
         updates.into_iter().filter(|(_, text)| unseen.contains(text)).map(|(action, _)| action).collect()
+    }
+
+    fn written_value(&self, update: &KvAction, reader: &KvAction) -> Option<u64> {
+        match (update, reader) {
+            (KvAction::Put(part), KvAction::Get(text)) => text.starts_with(&**part).then_some(0),
+            (KvAction::Append(part), KvAction::Get(text)) => text.find(&**part).map(|at| at as u64 + 1),
+            _ => None,
+        }
     }
 
     fn reachable(&self, from: &Arc<str>, to: &Arc<str>) -> bool {

@@ -6,7 +6,7 @@
 use super::Conflict;
 use super::events::{Event, events};
 use crate::linearizable::CounterOp;
-use crate::linearizable::key_history::{KeyHistory, NO_OP, Operation};
+use crate::linearizable::key_history::{KeyHistory, NEVER, NO_OP};
 
 /// A count that the counter has certainly reached, with the operations that prove it.
 #[derive(Clone, Copy, Debug)]
@@ -29,7 +29,7 @@ pub(super) fn find_conflict(history: &KeyHistory) -> Option<Conflict> {
     for event in events(history) {
         let (Event::Call(op) | Event::Return(op)) = event;
         match (event, history.object.counter_op(op as usize)?) {
-            (Event::Call(_), CounterOp::Read(count)) => {
+            (Event::Call(_), CounterOp::Read(count)) if history.operations[op as usize].ret != NEVER => {
                 if let Some(proof) = [highest, floor].into_iter().find(|proof| count < proof.count) {
                     let between = adds[proof.adds.0..proof.adds.1].iter().copied();
                     return Some(Conflict::between(between.chain([proof.read, op])));
@@ -49,23 +49,8 @@ pub(super) fn find_conflict(history: &KeyHistory) -> Option<Conflict> {
                     floor.adds.1 = adds.len();
                 }
             }
-            (Event::Call(_), CounterOp::Add(_)) => {}
+            (Event::Call(_), _) => {}
         }
     }
     None
-}
-
-/// The read with which `ops` begin, if they are a part of a conflict that still has two reads, and enough
-/// adds between them to make the second read too low.
-pub(crate) fn first_read(history: &KeyHistory, ops: &[usize]) -> Option<Operation> {
-    let [first, between @ .., last] = ops else { return None };
-    let counter_op = |op: &usize| history.object.counter_op(*op);
-    let (CounterOp::Read(mut floor), CounterOp::Read(count)) = (counter_op(first)?, counter_op(last)?) else {
-        return None;
-    };
-    for op in between {
-        let CounterOp::Add(amount) = counter_op(op)? else { return None };
-        floor += amount;
-    }
-    (count < floor).then(|| history.operations[*first])
 }

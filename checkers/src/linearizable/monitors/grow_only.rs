@@ -19,12 +19,14 @@ use crate::values::ValueId;
 
 /// Checks one key of a grow-only set or list. An error says why the key needs the general search instead.
 pub(super) fn check(history: &KeyHistory) -> Result<Decision, &'static str> {
-    if let Some(op) = history.collection_ops().position(|op| op == CollectionOp::Impossible) {
-        return Ok(Err(Conflict::between([op as u32])));
+    let ops =
+        || history.collection_ops().zip(0..).filter(|(_, op)| history.operations[*op as usize].constrains());
+    if let Some((_, op)) = ops().find(|(op, _)| *op == CollectionOp::Impossible) {
+        return Ok(Err(Conflict::between([op])));
     }
     let mut additions: FxHashMap<ValueId, u32> = FxHashMap::default();
     let mut reads: Vec<(&[ValueId], u32)> = Vec::new();
-    for (collection_op, op) in history.collection_ops().zip(0..) {
+    for (collection_op, op) in ops() {
         match collection_op {
             CollectionOp::Append(element) => {
                 if additions.insert(element, op).is_some() {

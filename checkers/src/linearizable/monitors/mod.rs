@@ -13,7 +13,7 @@ mod cover_tree;
 mod events;
 mod values;
 
-pub(super) mod counter;
+mod counter;
 mod register;
 
 mod pending_removals;
@@ -33,13 +33,20 @@ pub(crate) use queue::order_queue;
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Conflict {
     pub(crate) ops: Vec<usize>,
+    /// The return at which the monitor failed, if it follows the events in their order.
+    stuck: Option<u32>,
 }
 
 impl Conflict {
     /// A conflict between these operations; [`NO_OP`] is ignored.
     fn between(ops: impl IntoIterator<Item = u32>) -> Conflict {
         let ops = ops.into_iter().filter(|op| *op != NO_OP).map(|op| op as usize);
-        Conflict { ops: sorted(ops.collect()) }
+        Conflict { ops: sorted(ops.collect()), stuck: None }
+    }
+
+    /// The return that completes this conflict, which was found in the prefix up to the return `last`.
+    pub(crate) fn last_result(&self, history: &KeyHistory, last: u32) -> Option<u32> {
+        self.stuck.or_else(|| history.last_result(&self.ops, last).map(|op| history.operations[op].ret))
     }
 }
 

@@ -92,8 +92,9 @@ pub(super) fn check(history: &KeyHistory) -> Result<Decision, &'static str> {
     };
     // A pending operation contributes to a conflict only together with a definite one that requires it.
     let definite = |op: &usize| versions.required_by.get(&(*op as u32)).copied().unwrap_or(NO_OP);
-    Ok(order
-        .map_err(|Conflict { ops }| Conflict::between(ops.iter().flat_map(|op| [*op as u32, definite(op)]))))
+    Ok(order.map_err(|Conflict { ops, .. }| {
+        Conflict::between(ops.iter().flat_map(|op| [*op as u32, definite(op)]))
+    }))
 }
 
 impl<'v> Versions<'v> {
@@ -203,9 +204,8 @@ impl<'v> Versions<'v> {
         order.extend(clusters.iter().flat_map(|cluster| self.members(cluster.root)));
         if let Some((late, early)) = find_reversal(self.history, order.iter().copied()) {
             let pair = [order[late], order[early]];
-            let involved = |cluster: &&Cluster| self.members(cluster.root).any(|op| pair.contains(&op));
-            let evidence = match clusters.iter().filter(involved).collect::<Vec<_>>()[..] {
-                [one, two] => self.evidence(one, two),
+            let evidence = match pair.map(|op| self.root(op)) {
+                [one, two] if one != two => self.evidence(&self.cluster(one), &self.cluster(two)),
                 _ => Vec::new(),
             };
             return Err(Conflict::between(evidence.into_iter().chain(pair)));
@@ -236,6 +236,14 @@ impl<'v> Versions<'v> {
             });
             some(version.writer).into_iter().chain(reads)
         })
+    }
+
+    /// The value with which the cluster of an operation begins.
+    fn root(&self, op: u32) -> u32 {
+        let effect = |op: u32| self.history.operations.get(op as usize).map(|operation| operation.effect);
+        let own = effect(op).and_then(|effect| effect.resulting_state().or(effect.required_state()));
+        let replaced = |state: &u32| effect(self.version(*state).writer)?.required_state();
+        std::iter::successors(own, replaced).last().expect("an operation of a cluster has a value")
     }
 
     fn cluster(&self, root: u32) -> Cluster {
@@ -275,7 +283,7 @@ impl<'v> Versions<'v> {
 fn place_failed_cas(history: &KeyHistory, order: Vec<u32>) -> Result<Decision, &'static str> {
     let operations = &history.operations;
     let failed: Vec<u32> = (0..operations.len() as u32)
-        .filter(|op| operations[*op as usize].effect == Effect::ReadOnly)
+        .filter(|op| matches!(operations[*op as usize], Operation { effect: Effect::ReadOnly, ret, .. } if ret != NEVER))
         .collect();
     if failed.is_empty() {
         return Ok(Ok(order));

@@ -129,6 +129,6 @@ impl Sweep<'_> {
     fn conflict(&self, op: u32) -> Conflict {
         let element = self.ops[op as usize].element;
         let ops = (0..self.ops.len() as u32).filter(|op| self.ops[*op as usize].element == element);
-        Conflict::between(ops)
+        Conflict { stuck: Some(self.history.operations[op as usize].ret), ..Conflict::between(ops) }
     }
 }

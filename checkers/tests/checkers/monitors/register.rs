@@ -71,7 +71,8 @@ proptest! {
             prop_assert_eq!(&anomaly.details["minimal"], &json!(true));
             let ops = anomaly.details["ops"].as_array().expect("ops");
             let pending = ops.iter().filter(|op| op["outcome"] == "info").count();
-            prop_assert!(ops.len() <= 4 + pending, "{:?}", anomaly);
+            let core = anomaly.details["core"].as_array().expect("a core");
+            prop_assert!(core.len() <= 4 + pending, "{:?}", anomaly);
         }
     }
 }

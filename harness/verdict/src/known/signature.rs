@@ -3,6 +3,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use rashomon_checkers::custom::MODEL;
 use rashomon_core::{Anomaly, FaultKind, NodePhase, Value};
 use rashomon_plan::KnownEntry;
 use rashomon_results::{VERIFY_FAILED, assertions, cause, failed_test};
@@ -62,7 +63,7 @@ impl Signature {
             _ if found.needs_fault => &[NO_RECOVERY][..],
             Some(lasting) if found.checker == REGISTER => &[&OLD_VALUE[..], &[lasting]].concat(),
             Some(lasting) => &[lasting],
-            _ if found.checker == REGISTER && OLD_VALUE.contains(&name) => &OLD_VALUE,
+            _ if [REGISTER, MODEL].contains(&&*found.checker) && OLD_VALUE.contains(&name) => &OLD_VALUE,
             _ => &[name],
         };
         let log = if name == "crash" { Some(crash_pattern(found)) } else { message(&found.anomaly) };

@@ -46,6 +46,9 @@ impl<'h> Witnesses<'h> {
         let cited = impossible(anomaly, self.history)?;
         let earlier = completions(anomaly, self.history).filter(|op| op.index < cited.index);
         let witness = earlier.max_by_key(|op| op.index).unwrap_or(cited);
+        // An element may be missing at first only because of lag. It is certainly lost at the last such result.
+        let last_missing = detail(anomaly, "last_missing").and_then(|index| completion(self.history, index));
+        let cited = last_missing.filter(|last| last.index > cited.index).unwrap_or(cited);
         let (right, wrong) = self.narrow(anomaly, witness, cited);
         let due = if right.f == "add" { cited.time.min(right.time + self.lag) } else { Time::ZERO };
         Some((self.invocation(right).time.min(self.invocation(wrong).time), wrong.time.max(due)))
@@ -93,8 +96,9 @@ impl<'h> Witnesses<'h> {
         let position = |event: &Op| all.partition_point(|op| op.index < event.index);
         let mut between = all[position(witness)..position(cited)].iter().copied();
         let precedes = |first: &Op, second: &Op| first.index < self.invocation(second).index;
-        // This checker cites only the wrong read. An earlier read of the same value may have been correct.
-        if self.checker == "counter" && witness.index == cited.index {
+        // The adds that such a checker cites do not show that all was well. An earlier read of the same value
+        // may have been correct.
+        if self.checker == "counter" {
             let previous = all.iter().copied().rfind(|op| op.f == cited.f && precedes(op, cited));
             return (previous.unwrap_or(witness), cited);
         }
