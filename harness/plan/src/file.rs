@@ -67,7 +67,7 @@ pub struct PlanFile {
         long,
         short,
         value_name = "TIME",
-        value_parser = humantime::parse_duration,
+        value_parser = crate::parse_time,
         help_heading = "Workload"
     )]
     #[schemars(with = "Option<String>")]
@@ -523,7 +523,7 @@ impl PlanError {
         PlanError {
             origin: origin.to_owned(),
             line: Some(cause.line().max(1)),
-            reason: plain(&cause.to_string()),
+            reason: without_rust_types(&plain(&cause.to_string())),
         }
     }
 
@@ -556,7 +556,7 @@ fn deserialize<T: DeserializeOwned>(origin: &str, text: &str, is_json: bool) -> 
     toml::from_str(text).map_err(|cause| {
         let before = cause.span().and_then(|span| text.get(..span.start));
         let line = before.map(|before| before.split('\n').count());
-        PlanError { origin: origin.to_owned(), line, reason: cause.message().to_owned() }
+        PlanError { origin: origin.to_owned(), line, reason: without_rust_types(cause.message()) }
     })
 }
 
@@ -611,6 +611,33 @@ pub fn resolve_names(
 /// Removes the position from a message of `serde_json`, since the error already has the line.
 pub fn plain(message: &str) -> String {
     message.rsplit_once(" at line ").map_or(message, |(reason, _)| reason).to_owned()
+}
+
+/// Replaces the name of a numeric type at the end of a message of `serde` by what it accepts.
+fn without_rust_types(message: &str) -> String {
+    let Some((found, expected)) = message.rsplit_once(", expected ") else { return message.to_owned() };
+    let whole = |max: u64| format!("a whole number from 0 to {max}, without quotes or a decimal point");
+    let expected = match expected {
+        "u8" => whole(u8::MAX.into()),
+        "u16" => whole(u16::MAX.into()),
+        "u32" => whole(u32::MAX.into()),
+        "u64" | "usize" => whole(u64::MAX),
+        "f64" => "a number without quotes".to_owned(),
+        other => other.to_owned(),
+    };
+    format!("{found}, expected {expected}")
+}
+
+/// Parses the value of a flag that is a time.
+pub fn parse_time(text: &str) -> Result<Duration, String> {
+    humantime::parse_duration(text).map_err(|error| {
+        let reason = if text.contains(',') {
+            "a fraction follows a point, not a comma".to_owned()
+        } else {
+            error.to_string()
+        };
+        format!("this is not a time such as 1.5s or 500ms: {reason}")
+    })
 }
 
 fn is_json(text: &str) -> bool {

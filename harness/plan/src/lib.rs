@@ -61,8 +61,8 @@ pub use demands::Demands;
 pub use external::{CustomWorkloadInfo, ExternalProgram, ValueCodec};
 pub(crate) use file::line_of;
 pub use file::{
-    Nemesis, PlanError, PlanFile, ProbeMatch, RecordedFault, Script, ScriptStep, Simulation, parse, plain,
-    read, read_with_names, resolve_names,
+    Nemesis, PlanError, PlanFile, ProbeMatch, RecordedFault, Script, ScriptStep, Simulation, parse,
+    parse_time, plain, read, read_with_names, resolve_names,
 };
 pub use input::Input;
 use kinds::default_kinds;

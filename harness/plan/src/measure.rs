@@ -29,17 +29,17 @@ pub struct Measure {
     pub experiment: bool,
     /// Fail if reads or writes are not served for longer than this.
     #[serde(with = "humantime_serde", skip_serializing_if = "Option::is_none")]
-    #[arg(long, value_name = "TIME", value_parser = humantime::parse_duration, help_heading = "Limits")]
+    #[arg(long, value_name = "TIME", value_parser = crate::parse_time, help_heading = "Limits")]
     #[schemars(with = "Option<String>")]
     pub max_outage: Option<Duration>,
     /// Fail if service returns later than this after the end of a fault.
     #[serde(with = "humantime_serde", skip_serializing_if = "Option::is_none")]
-    #[arg(long, value_name = "TIME", value_parser = humantime::parse_duration, help_heading = "Limits")]
+    #[arg(long, value_name = "TIME", value_parser = crate::parse_time, help_heading = "Limits")]
     #[schemars(with = "Option<String>")]
     pub max_recovery: Option<Duration>,
     /// Fail if more than 1% of the requests take longer than this, from when they were due.
     #[serde(with = "humantime_serde", skip_serializing_if = "Option::is_none")]
-    #[arg(long, value_name = "TIME", value_parser = humantime::parse_duration, help_heading = "Limits")]
+    #[arg(long, value_name = "TIME", value_parser = crate::parse_time, help_heading = "Limits")]
     #[schemars(with = "Option<String>")]
     pub max_p99: Option<Duration>,
 }

@@ -80,8 +80,14 @@ pub(super) fn find_system(
         Some(system) => system,
         None if registry::is_program(name) => Arc::new((machine.read_program)(name, &asked.settings)?),
         None => {
-            let system = registry::system(name)
-                .map_err(|_| wrong(name, registry::unknown("system", name, registry::names())))?;
+            let unknown = || {
+                if std::path::Path::new(name).is_file() {
+                    format!("`{name}` is no system file, since its name does not end in .toml, .yaml or .yml")
+                } else {
+                    registry::unknown("system", name, registry::names())
+                }
+            };
+            let system = registry::system(name).map_err(|_| wrong(name, unknown()))?;
             Arc::new(if asked.black_box { System::black_box(&system) } else { system.into() })
         }
     };

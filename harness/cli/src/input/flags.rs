@@ -35,7 +35,7 @@ pub(crate) struct PlanArguments {
     ///
     /// Default: an eighth of the time limit, at most 1500ms. For programs, each fault by default waits until
     /// the system has reacted and recovered.
-    #[arg(long, value_name = "TIME", value_parser = humantime::parse_duration, help_heading = "Faults")]
+    #[arg(long, value_name = "TIME", value_parser = rashomon_plan::parse_time, help_heading = "Faults")]
     #[serde(with = "humantime_serde")]
     pub(crate) nemesis_interval: Option<Duration>,
     /// A plan file, in TOML or JSON. Flags override it.
@@ -61,7 +61,7 @@ pub(crate) struct BudgetArguments {
     ///
     /// This includes the clean-up and the report. To end in time, the command leaves out seeds and faults.
     /// Only a recovery check that has begun may take longer. With --seeds, the command may end sooner.
-    #[arg(long, value_name = "TIME", value_parser = humantime::parse_duration)]
+    #[arg(long, value_name = "TIME", value_parser = rashomon_plan::parse_time)]
     pub(crate) budget: Option<Duration>,
 }
 

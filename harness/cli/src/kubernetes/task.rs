@@ -48,7 +48,7 @@ pub(crate) struct KubernetesArguments {
     pub(super) service_account: Option<String>,
     /// How long a pod may lack a node, its image or a permission. An autoscaler needs minutes.
     #[arg(long, value_name = "TIME", requires = "kubernetes", help_heading = HEADING)]
-    #[arg(default_value = "15s", value_parser = humantime::parse_duration)]
+    #[arg(default_value = "15s", value_parser = rashomon_plan::parse_time)]
     pub(super) pending_timeout: Duration,
     /// Print the objects of the Job, without its Secret, and create nothing.
     #[arg(long, requires = "kubernetes", help_heading = HEADING)]

@@ -40,10 +40,10 @@ pub(crate) struct CompareArguments {
     pub(crate) target: Vec<String>,
     /// How long the steady state lasts [default: 2s, or a fifth of a short time limit; without a fault, the
     /// time limit].
-    #[arg(long, value_name = "TIME", value_parser = humantime::parse_duration)]
+    #[arg(long, value_name = "TIME", value_parser = rashomon_plan::parse_time)]
     pub(crate) steady_time: Option<Duration>,
     /// How long a fault lasts [default: 5s, or two fifths of a short time limit].
-    #[arg(long, value_name = "TIME", value_parser = humantime::parse_duration)]
+    #[arg(long, value_name = "TIME", value_parser = rashomon_plan::parse_time)]
     pub(crate) fault_time: Option<Duration>,
     /// Repeat the runs for each of these values of an option, a setting, `nodes`, `rate`, `concurrency`,
     /// `fault-time`, `bug`, or a parameter such as `fault.percent`. With several lists, the first values are

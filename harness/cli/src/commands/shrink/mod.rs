@@ -35,7 +35,7 @@ pub(crate) struct ShrinkArguments {
     #[arg(default_value = "runs/latest")]
     pub(crate) run: PathBuf,
     /// The time for shrinking, and for measuring how often the result fails. Runs in progress may end later.
-    #[arg(long, value_name = "TIME", default_value = "10m", value_parser = humantime::parse_duration)]
+    #[arg(long, value_name = "TIME", default_value = "10m", value_parser = rashomon_plan::parse_time)]
     pub(crate) budget: Duration,
     /// How many runs execute at once. Each has its own processes, and they compete for the cores.
     #[arg(long, short = 'j', value_name = "J", default_value_t = 1, value_parser = clap::value_parser!(u16).range(1..))]
