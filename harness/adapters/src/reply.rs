@@ -35,6 +35,8 @@ mod tests {
             (json!("3"), json!(3)),
             (json!(["5", 7]), json!([5, 7])),
             (json!("[5, \"7\"]"), json!([5, 7])),
+            (json!("3.0"), json!(3)),
+            (json!("[18446744073709551617]"), json!(["18446744073709551617"])),
             (json!("three"), json!("three")),
             // The key of a transaction's operation stays a string.
             (json!([["r", "1", [5]]]), json!([["r", "1", [5]]])),

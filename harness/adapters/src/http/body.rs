@@ -151,6 +151,17 @@ mod tests {
     }
 
     #[test]
+    fn a_condition_compares_numbers_by_their_magnitude() {
+        for (rule, body) in
+            [("0.0", "0"), ("0", "0.0"), ("0.0", "0.0"), ("'18446744073709551617'", "18446744073709551617")]
+        {
+            let rule = format!("error-if = {{ '/ok' = {rule} }}");
+            assert!(is_error(&rule, "", &format!(r#"{{"ok": {body}}}"#)), "{rule}");
+            assert!(!is_error(&rule, "", r#"{"ok": 18446744073709551618}"#), "{rule}");
+        }
+    }
+
+    #[test]
     fn a_record_may_have_a_field_for_errors() {
         for body in [
             r#"{"id": 1, "title": "7", "errors": [{"message": "a typo"}]}"#,
