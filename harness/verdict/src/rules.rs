@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use rashomon_checkers::isolation::Level;
 use rashomon_core::{
-    AnyProbe, FaultKind, FaultName, Invariant, NodeId, NodeNames, Role, RoleInfo, Roles, Serves,
+    AnyProbe, FaultKind, FaultName, Invariant, NodeId, NodeNames, Origin, Role, RoleInfo, Roles, Serves,
 };
 use rashomon_plan::{KnownEntry, Plan};
 use serde::{Deserialize, Serialize};
@@ -119,6 +119,16 @@ impl Rules {
     /// Whether reads are known not to lag. Without `settle`, that holds only for a single server.
     pub fn never_lags(&self) -> bool {
         self.settle.is_zero() && self.has_one_server
+    }
+
+    /// The rules for the history alone, for its header. `plan` is the one that these rules come from.
+    pub fn origin(&self, plan: &Plan) -> Origin {
+        Origin {
+            workload: Some(plan.workload.clone()),
+            checkers: Some(self.checkers.clone()),
+            isolation: self.isolation.map(|level| level.to_string()),
+            never_lags: self.never_lags(),
+        }
     }
 
     /// Adds the custom faults that were injected although the plan does not list them.

@@ -12,7 +12,7 @@ use crate::sample::{Sample, Wanted, sample};
 pub(crate) fn store(out: &Path, sample: &Sample) -> RunFolder {
     let run = RunFolder::create(out, "raft-1").unwrap();
     run.write_plan(&sample.plan).unwrap();
-    let mut history = run.history_writer().unwrap();
+    let mut history = run.history_writer(&rashomon_core::Origin::default()).unwrap();
     for op in sample.history.ops() {
         history.write(op).unwrap();
     }

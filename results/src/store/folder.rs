@@ -221,8 +221,8 @@ impl RunFolder {
     }
 
     /// Starts `history.jsonl`.
-    pub fn history_writer(&self) -> Result<HistoryWriter, StoreError> {
-        HistoryWriter::create(&self.history_file())
+    pub fn history_writer(&self, origin: &rashomon_core::Origin) -> Result<HistoryWriter, StoreError> {
+        HistoryWriter::create(&self.history_file(), origin)
     }
 
     /// Starts `schedule.jsonl`.

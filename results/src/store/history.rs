@@ -4,7 +4,7 @@ use std::fs::File;
 use std::io::Write;
 use std::path::Path;
 
-use rashomon_core::{Op, history};
+use rashomon_core::{Op, Origin};
 
 use super::StoreError;
 use super::journal::Journal;
@@ -21,15 +21,15 @@ pub struct HistoryWriter<W: Write = File> {
 
 impl HistoryWriter {
     /// Creates `file` and writes the header.
-    pub fn create(file: &Path) -> Result<HistoryWriter, StoreError> {
-        Ok(HistoryWriter { journal: Journal::create(file, history::HEADER)?, next: 0 })
+    pub fn create(file: &Path, origin: &Origin) -> Result<HistoryWriter, StoreError> {
+        Ok(HistoryWriter { journal: Journal::create(file, &origin.header())?, next: 0 })
     }
 }
 
 impl<W: Write> HistoryWriter<W> {
     /// Writes a history to `out`. Errors name `file`.
-    pub fn new(file: &Path, out: W) -> Result<HistoryWriter<W>, StoreError> {
-        Ok(HistoryWriter { journal: Journal::new(file, out, history::HEADER)?, next: 0 })
+    pub fn new(file: &Path, out: W, origin: &Origin) -> Result<HistoryWriter<W>, StoreError> {
+        Ok(HistoryWriter { journal: Journal::new(file, out, &origin.header())?, next: 0 })
     }
 
     /// Adds the next op, whose index must be the number of ops before it.
@@ -74,7 +74,7 @@ mod tests {
     #[test]
     fn what_is_written_is_read_again() {
         let mut bytes = Vec::new();
-        let mut writer = HistoryWriter::new(Path::new("h"), &mut bytes).unwrap();
+        let mut writer = HistoryWriter::new(Path::new("h"), &mut bytes, &Origin::default()).unwrap();
         let ops: Vec<Op> =
             (0..20_000).map(|i| op(i, if i % 2 == 0 { Kind::Invoke } else { Kind::Ok })).collect();
         for op in &ops {
@@ -89,7 +89,7 @@ mod tests {
     fn what_was_flushed_is_a_history_whatever_comes_after() {
         let folder = tempfile::tempdir().unwrap();
         let file = folder.path().join("history.jsonl");
-        let mut writer = HistoryWriter::create(&file).unwrap();
+        let mut writer = HistoryWriter::create(&file, &Origin::default()).unwrap();
         writer.write(&op(0, Kind::Invoke)).unwrap();
         writer.flush().unwrap();
         writer.write(&op(1, Kind::Ok)).unwrap();
@@ -104,8 +104,8 @@ mod tests {
     fn a_history_is_never_written_over() {
         let folder = tempfile::tempdir().unwrap();
         let file = folder.path().join("history.jsonl");
-        drop(HistoryWriter::create(&file).unwrap());
-        let error = HistoryWriter::create(&file).unwrap_err().to_string();
+        drop(HistoryWriter::create(&file, &Origin::default()).unwrap());
+        let error = HistoryWriter::create(&file, &Origin::default()).unwrap_err().to_string();
         assert!(error.contains("history.jsonl: creating: "), "{error}");
     }
 }

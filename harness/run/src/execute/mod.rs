@@ -334,7 +334,7 @@ fn perform(
     rashomon_plan::system_files::portable::store(&plan, folder)?;
     let trace = RunTrace::start(folder, !settings.no_trace, shell.is_some())?;
     let observer = &mut ViolationMarker::new(observer, &trace.0);
-    let mut sink = Files::create(folder, trace.0.clone())?;
+    let mut sink = Files::create(folder, &rules.origin(&plan), trace.0.clone())?;
     if let Some(shell) = &mut shell {
         shell.trace = Some(trace.0.clone());
     }

@@ -92,12 +92,17 @@ pub struct SimulatedRun {
 }
 
 impl SimulatedRun {
+    /// What the header of this run's history says. `plan` is that of the run.
+    pub fn origin(&self, plan: &Plan) -> rashomon_core::Origin {
+        self.facts.rules.origin(plan)
+    }
+
     /// Writes the folder of this run without running its plan again.
     pub fn store(self, plan: &Plan, settings: &Settings) -> Result<FinishedRun, StoreError> {
         let SimulatedRun { verdict, history, schedule, network, facts, .. } = self;
         let folder = RunFolder::create_fresh(&settings.out, &plan.system.name)?;
         let stored_plan = write_plan(plan, &settings.command, &folder)?;
-        let mut ops = folder.history_writer()?;
+        let mut ops = folder.history_writer(&facts.rules.origin(plan))?;
         history.ops().iter().try_for_each(|op| ops.write(op))?;
         ops.flush()?;
         let mut entries = folder.schedule_writer()?;

@@ -163,7 +163,7 @@ impl Difference {
         // Parsing may round a number, so this compares text.
         let file = stored.folder.history_file();
         let mut expected = Vec::new();
-        let mut writer = HistoryWriter::new(&file, &mut expected)?;
+        let mut writer = HistoryWriter::new(&file, &mut expected, &run.origin(plan))?;
         run.history.ops().iter().try_for_each(|op| writer.write(op))?;
         writer.flush()?;
         drop(writer);

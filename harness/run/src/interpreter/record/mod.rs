@@ -135,9 +135,13 @@ pub struct Files {
 }
 
 impl Files {
-    pub(crate) fn create(folder: &RunFolder, trace: RunTrace) -> Result<Files, StoreError> {
+    pub(crate) fn create(
+        folder: &RunFolder,
+        origin: &rashomon_core::Origin,
+        trace: RunTrace,
+    ) -> Result<Files, StoreError> {
         Ok(Files {
-            history: folder.history_writer()?,
+            history: folder.history_writer(origin)?,
             schedule: folder.schedule_writer()?,
             recovery: folder.recovery_writer()?,
             state: StateRecorder::default(),
