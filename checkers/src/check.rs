@@ -1,11 +1,15 @@
 //! Selects a checker by name and runs it on a recording.
 
-use rashomon_core::{History, Kind, Op, Validity, Value, Verdict};
+use std::collections::BTreeSet;
+
+use rashomon_core::{Cause, History, Kind, Op, Validity, Value, Verdict};
 use thiserror::Error;
 
 use crate::anomalies::culprit;
+use crate::consistency::Data;
 use crate::formats::{Format, Preview, Recording};
 use crate::isolation::Level;
+use crate::key_by_key::check_each_key;
 use crate::registry::{Setup, checkers, find};
 use crate::{Budget, Checker};
 
@@ -25,6 +29,8 @@ pub struct Question {
     /// Whether to check linearizability only with the general search, without the faster algorithms for
     /// special cases.
     pub by_search: bool,
+    /// Whether the system has promised that reads never lag, even where the checker would allow it.
+    pub never_lags: bool,
 }
 
 /// Why a recording cannot be checked with the given options.
@@ -58,16 +64,43 @@ pub fn check(recording: &Recording, question: &Question, budget: &Budget<'_>) ->
     let Recording { history, format, checker: suggested, .. } = recording;
     let has_transfer_ids = history.pairs().any(|pair| pair.invoke.value.get("id").is_some());
     let setup = Setup { format: *format, has_transfer_ids, ..Setup::RUN };
-    match checker(*suggested, question, setup) {
-        Err(CheckError::NoChecker) if history.pairs().next().is_none() => {
+    match (checker(*suggested, question, setup), &recording.doubt) {
+        (Err(CheckError::NoChecker), _) if history.pairs().next().is_none() => {
             Ok(Verdict::vacuous("none", "the history has no operation of a client"))
         }
-        Err(error @ CheckError::NoChecker) => Ok(Verdict::unknown("none", error.to_string())),
-        checker => Ok(checker?.check(history, budget)),
+        (Err(CheckError::NoChecker), doubt) => {
+            Ok(Verdict::unknown("none", doubt.clone().unwrap_or_else(|| no_checker_fits(history))))
+        }
+        (Err(error), _) => Err(error),
+        (Ok(checker), Some(doubt)) => Ok(Verdict::unknown(checker.name(), doubt)),
+        (Ok(checker), None) if has_several_databases(history, checker.name()) => {
+            Ok(check_each_key(checker.as_ref(), history, budget))
+        }
+        (Ok(checker), None) => Ok(checker.check(history, budget)),
     }
 }
 
-/// Adds a hint to an invalid verdict if the history is valid with an initial value other than null.
+/// Whether each operation has a key, although it names the keys that it accesses itself. Jepsen's independent
+/// keys then stand for separate databases.
+fn has_several_databases(history: &History, checker: &str) -> bool {
+    let mut keys = history.pairs().map(|pair| &pair.invoke.key);
+    find(checker).is_some_and(|entry| entry.has_levels || entry.data == Some(Data::Logs))
+        && history.pairs().all(|pair| pair.invoke.key.is_some())
+        && keys.next().is_some_and(|first| keys.any(|key| key != first))
+}
+
+fn no_checker_fits(history: &History) -> String {
+    let found: BTreeSet<&str> = history.pairs().map(|pair| pair.invoke.f.as_str()).collect();
+    let advice = if found.iter().any(|f| f.contains(char::is_uppercase)) {
+        "checkers know operations by names in lower case"
+    } else {
+        "`rashomon list checkers` shows the operations of each"
+    };
+    let found: Vec<String> = found.into_iter().map(|f| format!("`{f}`")).collect();
+    format!("name a model: no checker fits the operations {:.200}, or several do; {advice}", found.join(", "))
+}
+
+/// Adds a hint to an invalid verdict if an initial value other than null removes its anomalies.
 ///
 /// `history` contains at least the operations of the anomalies. `check` rechecks the whole history.
 pub fn suggest_initial(
@@ -79,10 +112,13 @@ pub fn suggest_initial(
     if verdict.valid == Validity::Invalid
         && question.initial.is_none()
         && let Some(value) = possible_initial(&verdict, history)
-        && check(&Question { initial: Some(value.clone()), ..question.clone() })
-            .is_some_and(|verdict| verdict.valid == Validity::Valid)
+        && let Some(again) = check(&Question { initial: Some(value.clone()), ..question.clone() })
+        && again.valid != Validity::Invalid
+        && again.cause != Some(Cause::Budget)
     {
-        let hint = format!("; the history is valid if keys begin with {value}: see `--initial`");
+        let result =
+            if again.valid == Validity::Valid { "the history is valid" } else { "no anomaly is found" };
+        let hint = format!("; {result} if keys begin with {value}: see `--initial`");
         verdict.summary += &hint;
         verdict.anomalies[0].because += &hint;
     }
@@ -142,7 +178,7 @@ fn checker(
     let entry = find(name).ok_or_else(|| CheckError::UnknownChecker(name.to_owned()))?;
     let initial = question.initial.as_ref().unwrap_or(&Value::Null);
     let nil_reads_anything = question.nil_reads_anything.unwrap_or(setup.format.nil_reads_anything());
-    let Question { isolation, by_search, .. } = *question;
-    let setup = Setup { initial, isolation, by_search, nil_reads_anything, ..setup };
+    let Question { isolation, by_search, never_lags, .. } = *question;
+    let setup = Setup { initial, isolation, by_search, nil_reads_anything, never_lags, ..setup };
     entry.checker_for(&setup)
 }

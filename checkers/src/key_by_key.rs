@@ -67,15 +67,7 @@ impl Recorder for Counts<'_> {
 
     fn check(self: Box<Self>, archive: &dyn Archive, budget: &Budget<'_>) -> Result<Verdict, Undecided> {
         let Counts { checker, mut operations } = *self;
-        let mut parts = Parts {
-            checker,
-            budget,
-            complete: Vec::new(),
-            keys: 0,
-            operations: 0,
-            has_valid_part: false,
-            verdicts: Vec::new(),
-        };
+        let mut parts = Parts::new(checker, budget);
         let mut open: FxHashMap<Option<String>, Vec<Op>> = FxHashMap::default();
         let read = archive.for_each(&mut |pair| {
             let key = &pair.invoke.key;
@@ -93,6 +85,20 @@ impl Recorder for Counts<'_> {
     }
 }
 
+/// Checks the operations of each key as a history of their own, for a checker that ignores keys.
+pub(crate) fn check_each_key(checker: &dyn Checker, history: &History, budget: &Budget<'_>) -> Verdict {
+    let mut keys: BTreeMap<&Option<String>, Vec<Pair<'_>>> = BTreeMap::new();
+    history.pairs().for_each(|pair| keys.entry(&pair.invoke.key).or_default().push(pair));
+    let mut parts = Parts::new(checker, budget);
+    for pairs in keys.values() {
+        let events = pairs.iter().flat_map(|pair| [Some(pair.invoke), pair.completion]);
+        parts.complete.extend(events.flatten().cloned());
+        parts.check();
+    }
+    parts.verdicts.order_by(|verdict| verdict.valid != Validity::Invalid);
+    Parts { keys: keys.len() as u64, operations: history.pairs().count() as u64, ..parts }.verdict()
+}
+
 /// The verdicts on parts of a history.
 struct Parts<'c> {
     checker: &'c dyn Checker,
@@ -106,7 +112,12 @@ struct Parts<'c> {
     verdicts: Vec<Verdict>,
 }
 
-impl Parts<'_> {
+impl<'c> Parts<'c> {
+    fn new(checker: &'c dyn Checker, budget: &'c Budget<'c>) -> Parts<'c> {
+        let (complete, verdicts) = (Vec::new(), Vec::new());
+        Parts { checker, budget, complete, keys: 0, operations: 0, has_valid_part: false, verdicts }
+    }
+
     /// Whether the remaining keys can be skipped, because an earlier batch of keys cannot be checked.
     fn is_decided(&self) -> bool {
         self.verdicts.iter().any(|verdict| verdict.valid == Validity::Unknown && !is_vacuous(verdict))

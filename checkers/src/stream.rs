@@ -34,7 +34,7 @@ pub struct StreamedVerdict {
 }
 
 /// Checks a file for which there is a [`preview`](crate::formats::preview). Returns `None` if the checker
-/// cannot stream, or if an event in a Jepsen format depends on other lines. The caller must then read the
+/// cannot stream, or if the meaning of an event depends on other lines. The caller must then read the
 /// whole file.
 pub fn check_stream(
     source: &dyn HistorySource,

@@ -54,8 +54,8 @@ pub fn parse(text: &str) -> Result<History, HistoryError> {
                 Some(("key", key)) => op.key = Some(key.to_owned()),
                 Some(("node", node)) => op.node = Some(node.to_owned()),
                 _ => {
-                    op.value =
-                        serde_json::from_str(word).map_err(|error| wrong(format!("`{word}`: {error}")))?;
+                    op.value = rashomon_core::json::parse(word)
+                        .map_err(|error| wrong(format!("`{word}`: {error}")))?;
                 }
             }
         }

@@ -4,7 +4,7 @@
 //! It parses the usual spelling of events and returns `None` for any other, which the general parsers then
 //! read. So it affects only the speed.
 
-use rashomon_core::{Kind, Op, Process, Time, Value};
+use rashomon_core::{Kind, Op, Process, Time, Value, json};
 
 /// How an event is written.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -369,7 +369,7 @@ impl<'t> Scanner<'t> {
         })
     }
 
-    /// A value of nulls, booleans, integers, strings and lists.
+    /// A value of nulls, booleans, integers, strings, lists, and objects of JSON.
     pub fn value(&mut self, into: &mut Value, depth: usize) -> Option<()> {
         match self.peek()? {
             b'n' => {
@@ -396,6 +396,11 @@ impl<'t> Scanner<'t> {
                     list.push(next);
                 }
                 *into = Value::Array(list);
+            }
+            b'{' if self.notation == Notation::Json => {
+                let mut values = serde_json::Deserializer::from_slice(self.rest()).into_iter();
+                *into = values.next()?.ok().filter(json::is_exact)?;
+                self.at += values.byte_offset();
             }
             b't' | b'f' => *into = Value::Bool(self.boolean()?),
             _ => return None,
@@ -451,7 +456,7 @@ mod tests {
             ("-2", "-0"),
             ("-2", "[[[[1]]]]"),
             ("true", "truer"),
-            ("null", "{}"),
+            ("null", "{\"a\":1.0}"),
             ("\"f\":\"cas\",", ""),
             ("\"node\"", "\"extra\""),
         ] {

@@ -95,10 +95,12 @@ impl Reporter<'_> {
         }
         // A transaction that began after the read had ended is not the source of the value.
         let is_later = |writer: u32| {
-            self.transactions
-                .get(reader())
-                .completion
-                .is_some_and(|end| end < self.transactions.get(writer).invoke)
+            self.transactions.has_real_time()
+                && self
+                    .transactions
+                    .get(reader())
+                    .completion
+                    .is_some_and(|end| end < self.transactions.get(writer).invoke)
         };
         let (name, fate) = match writer {
             None => ("garbage-read", ""),

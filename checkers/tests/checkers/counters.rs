@@ -55,7 +55,7 @@ fn untested_counters_and_malformed_operations_are_unknown() {
     assert_unknown(COUNTER, "0 invoke add 0.5\n0 ok add 0.5", "op 0: an add takes a whole number, not 0.5");
     assert_unknown(
         COUNTER,
-        "0 invoke read\n0 ok read null",
+        "0 invoke read\n0 ok read 0.5",
         "op 0: a read of a counter returns a whole number",
     );
     assert_unknown(GROWS, "0 invoke add -1\n0 ok add -1", "op 0: -1 is added to a counter that only grows");

@@ -133,7 +133,7 @@ impl<'s> BatchReader<'s> {
     }
 
     /// Ends the reading, and returns the event counts and an archive for reading operations again. Returns
-    /// `None` if the file cannot be streamed, because an event in one of Jepsen's formats depends on other
+    /// `None` if the file cannot be streamed, because the meaning of an event depends on other
     /// lines. `source` must be the same file. `pending` has the sorted indices of invocations that are known
     /// to have no completion.
     pub fn finish(

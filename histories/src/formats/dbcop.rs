@@ -11,8 +11,7 @@
 //! byte (1 for a write), the variable, the value, and a byte for success; a transaction ends with such a
 //! byte.
 
-use std::io::BufRead;
-
+use rashomon_core::json::{self, LongNumbers};
 use rashomon_core::{HistoryError, Kind, Value};
 use serde::Deserialize;
 use serde_json::value::RawValue;
@@ -32,29 +31,20 @@ struct SessionsObject<'a> {
 
 #[derive(Deserialize)]
 struct RawTransaction {
-    events: Vec<Value>,
+    events: Vec<Box<RawValue>>,
     #[serde(alias = "success")]
     committed: bool,
 }
 
-pub(super) fn read(mut source: impl BufRead) -> Result<Sessions, HistoryError> {
-    let mut bytes = Vec::new();
-    source.read_to_end(&mut bytes).map_err(|source| HistoryError::Io { line: 1, source })?;
-    let mut sessions = if is_binary(&bytes) { read_binary(&bytes)? } else { read_json(bytes)? };
-    replace_initial(&mut sessions, &Value::from(0));
-    Ok(sessions)
-}
-
-fn read_json(bytes: Vec<u8>) -> Result<Sessions, HistoryError> {
-    let text = String::from_utf8(bytes).map_err(|_| HistoryError::at(1, "not UTF-8 text"))?;
+pub(super) fn read_json(text: &str) -> Result<Sessions, HistoryError> {
     let wrong = |error: serde_json::Error| HistoryError::at(error.line().max(1), error.to_string());
     let described: Vec<Vec<&RawValue>> = if text.trim_start().starts_with('[') {
-        serde_json::from_str(&text).map_err(wrong)?
+        serde_json::from_str(text).map_err(wrong)?
     } else {
-        serde_json::from_str::<SessionsObject<'_>>(&text).map_err(wrong)?.data
+        serde_json::from_str::<SessionsObject<'_>>(text).map_err(wrong)?.data
     };
     let mut sessions = Sessions::new();
-    let (mut line, mut counted) = (1, 0);
+    let (mut line, mut counted, mut numbers) = (1, 0, LongNumbers::default());
     for session in described {
         let mut transactions = Vec::new();
         for raw in session {
@@ -64,14 +54,17 @@ fn read_json(bytes: Vec<u8>) -> Result<Sessions, HistoryError> {
             let described: RawTransaction = serde_json::from_str(raw.get())
                 .map_err(|error| HistoryError::at(line + error.line().max(1) - 1, error.to_string()))?;
             let events = described.events.iter().map(|described| {
-                let wrong =
-                    || HistoryError::at(line, format!("{described} is not an event of a transaction"));
-                event(described).ok_or_else(wrong)
+                let parsed = numbers.parse(described.get());
+                let parsed = parsed.map_err(|error| HistoryError::at(line, json::reason(&error)))?;
+                event(&parsed).ok_or_else(|| {
+                    HistoryError::at(line, format!("{parsed} is not an event of a transaction"))
+                })
             });
             add_transaction(events.collect::<Result<_, _>>()?, described.committed, &mut transactions);
         }
         sessions.push(transactions);
     }
+    replace_initial(&mut sessions, &Value::from(0));
     Ok(sessions)
 }
 
@@ -83,7 +76,7 @@ pub(super) fn is_binary(start: &[u8]) -> bool {
     (0..5).all(|_| is_small(binary.number())) && binary.text().is_ok()
 }
 
-fn read_binary(bytes: &[u8]) -> Result<Sessions, HistoryError> {
+pub(super) fn read_binary(bytes: &[u8]) -> Result<Sessions, HistoryError> {
     let mut binary = Binary { bytes, at: 0 };
     for _ in 0..5 {
         binary.number()?;
@@ -107,6 +100,7 @@ fn read_binary(bytes: &[u8]) -> Result<Sessions, HistoryError> {
     if binary.at < bytes.len() {
         return Err(binary.wrong("the history has ended, and the file goes on"));
     }
+    replace_initial(&mut sessions, &Value::from(0));
     Ok(sessions)
 }
 

@@ -1,9 +1,13 @@
 //! Detects the format of a file by its start, and the checker for a history by its operations.
 
+use std::io::Read;
+
+use rashomon_core::text::{self, NotText};
 use rashomon_core::{History, HistoryError, Kind, Op, Phase, Process, Value};
 
 use super::format::Format;
-use super::{Unsupported, dbcop, is_cobra, jepsen, plume};
+use super::source::has_cr_line_ends;
+use super::{Unsupported, dbcop, is_cobra, jepsen, jsonl, plume};
 
 impl Format {
     /// The format of a file that starts with these bytes, which may be binary.
@@ -12,13 +16,25 @@ impl Format {
             _ if dbcop::is_binary(start) => Ok(Format::Dbcop),
             Some(unsupported) => Err(HistoryError::at(1, unsupported.to_string())),
             None if is_cobra(start) => Ok(Format::Cobra),
-            None => Format::detect(&String::from_utf8_lossy(start)),
+            None => {
+                let mut text = String::new();
+                let error = text::Reader::new(start).read_to_string(&mut text).err();
+                // Only a part of the file was read, so its last character may be cut off.
+                match (Format::detect(&text), error.as_ref().and_then(NotText::of)) {
+                    (Err(_), Some(error)) if !error.is_cut_off => {
+                        Err(HistoryError::at(text.split('\n').count(), error.to_string()))
+                    }
+                    (format, _) => format,
+                }
+            }
         }
     }
 
     /// The format of a file that starts with this text; a few dozen kilobytes are enough.
     pub fn detect(text: &str) -> Result<Format, HistoryError> {
-        let text = text.strip_prefix('\u{feff}').unwrap_or(text);
+        if has_cr_line_ends(text) {
+            return Format::detect(&text.replace('\r', "\n"));
+        }
         let has_content = |line: &&str| !line.trim().is_empty() && !line.trim_start().starts_with(';');
         let Some((first, number)) = text
             .lines()
@@ -28,6 +44,12 @@ impl Format {
         else {
             return Err(HistoryError::at(1, "the file is empty; there is nothing to check"));
         };
+        if first.chars().take(2).any(|next| next == '\0') {
+            return Err(HistoryError::at(number, NotText { is_cut_off: false }.to_string()));
+        }
+        if jsonl::is_format_of(text) {
+            return Ok(Format::Jsonl);
+        }
         if plume::is_format_of(first) {
             return Ok(Format::Plume);
         }
@@ -38,9 +60,7 @@ impl Format {
         let rest = text.find(first).map_or(first, |at| &text[at..]);
         let op = rest.trim_start_matches(['[', '(']).trim_start();
         if op.strip_prefix('{').is_some_and(|field| field.trim_start().starts_with('"')) {
-            return if op.len() == rest.len() && first.contains("\"rashomon\"") {
-                Ok(Format::Jsonl)
-            } else if op.contains("\"type\"") {
+            return if op.contains("\"type\"") {
                 Ok(Format::JepsenJson)
             } else {
                 let reason =
@@ -55,7 +75,7 @@ impl Format {
             return Ok(format);
         }
         match first.chars().next() {
-            Some('{') if first.contains(":key ") => Ok(Format::PorcupineKv),
+            Some('{') if is_porcupine_kv(text) => Ok(Format::PorcupineKv),
             Some('{' | '[' | '(') => Ok(Format::JepsenEdn),
             // A record of EDN has a tag, such as `#jepsen.history.Op{`. A script begins with `#!` or `# `.
             Some('#') if first[1..].starts_with(|next: char| next == '_' || next.is_alphabetic()) => {
@@ -67,6 +87,16 @@ impl Format {
             )),
         }
     }
+}
+
+/// Whether all ops at the start of a text in EDN have a key, and are those of Porcupine's key-value store.
+fn is_porcupine_kv(text: &str) -> bool {
+    let is_op = |line: &str| {
+        line.contains(":key ")
+            && [":get", ":put", ":append"].iter().any(|f| line.contains(&format!(":f {f},")))
+    };
+    let mut lines = text.lines().filter(|line| line.trim_end().ends_with('}')).peekable();
+    lines.peek().is_some() && lines.all(is_op)
 }
 
 /// Guesses from the operations of a history which checker fits, and returns its name in `rashomon-checkers`.
@@ -109,6 +139,12 @@ impl<'h> Operations<'h> {
         results.peek().is_some() && results.all(|op| matches(&op.value))
     }
 
+    /// Whether reads returned integers. Those of a counter that does not exist yet may return null.
+    fn have_counts(&self) -> bool {
+        self.have_results("read", |value| value.is_i64() || value.is_null())
+            && !self.have_results("read", Value::is_null)
+    }
+
     /// Whether all values are lists of micro-ops with one of these verbs.
     fn are_transactions(&self, verbs: &[&str]) -> bool {
         let has_verb = |micro_op: &Value| {
@@ -143,7 +179,7 @@ fn special_checker(operations: &Operations<'_>) -> Option<&'static str> {
         Some("broadcast")
     } else if only(&["enqueue", "dequeue", "drain"]) && any("drain") {
         Some("total-queue")
-    } else if only(&["add", "read"]) && any("add") && operations.have_results("read", Value::is_i64) {
+    } else if only(&["add", "read"]) && any("add") && operations.have_counts() {
         // With final reads, other reads may miss adds. With negative adds, the counter goes both ways.
         let has_final = operations.invoked.iter().any(|op| op.f == "read" && op.phase() == Phase::Final);
         let is_negative = |op: &&Op| op.f == "add" && op.value.as_i64().is_some_and(i64::is_negative);

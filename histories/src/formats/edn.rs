@@ -2,11 +2,15 @@
 
 use std::fmt;
 
+use rashomon_core::json::{Decimal, LongNumbers};
 use serde_json::{Map, Number, Value};
 use thiserror::Error;
 
 /// How deep collections may be nested: far deeper than in any operation, and far from a stack overflow.
 const MAX_DEPTH: usize = 64;
+
+/// How many digits an integer may have in another radix than ten. Converting takes quadratic time.
+const MAX_RADIX_DIGITS: usize = 4096;
 
 /// One value of EDN.
 #[derive(Clone, Debug, PartialEq)]
@@ -15,16 +19,20 @@ pub(super) enum Edn {
     Nil,
     /// `true` or `false`
     Bool(bool),
-    /// An integer or a decimal.
+    /// An integer of at most 64 bits, or a float.
     Number(Number),
+    /// Any other number, in its one spelling: a longer integer, a ratio, or an exact decimal with its `M`.
+    LongNumber(String),
     /// A string, or a character.
     Text(String),
     /// `:name`, without the colon.
     Keyword(String),
     /// A bare name.
     Symbol(String),
-    /// A vector, a list or a set, in the order written.
+    /// A vector or a list.
     Sequence(Vec<Edn>),
+    /// A set, in the order written.
+    Set(Vec<Edn>),
     /// A map, in the order written.
     Map(Vec<(Edn, Edn)>),
     /// A value and the tag before it, without the `#`.
@@ -42,14 +50,22 @@ pub(super) struct EdnError {
 }
 
 impl Edn {
-    /// The value in JSON. Keywords and symbols become strings, tags are dropped.
+    /// The value in JSON. Keywords, symbols and long numbers become strings, and tags are dropped. A set
+    /// becomes a sorted list.
     pub(super) fn into_json(self) -> Value {
         match self {
             Edn::Nil => Value::Null,
             Edn::Bool(yes) => Value::Bool(yes),
             Edn::Number(number) => Value::Number(number),
-            Edn::Text(text) | Edn::Keyword(text) | Edn::Symbol(text) => Value::String(text),
+            Edn::Text(text) | Edn::Keyword(text) | Edn::Symbol(text) | Edn::LongNumber(text) => {
+                Value::String(text)
+            }
             Edn::Sequence(list) => list.into_iter().map(Edn::into_json).collect(),
+            Edn::Set(elements) => {
+                let mut elements: Vec<Value> = elements.into_iter().map(Edn::into_json).collect();
+                elements.sort_by_cached_key(|element| element.as_i64().ok_or_else(|| element.to_string()));
+                Value::Array(elements)
+            }
             Edn::Map(entries) => {
                 let entries = entries.into_iter().map(|(key, value)| {
                     let key = match key.into_json() {
@@ -61,6 +77,18 @@ impl Edn {
                 Value::Object(entries.collect::<Map<String, Value>>())
             }
             Edn::Tagged(_, value) => value.into_json(),
+        }
+    }
+
+    /// Adds the long numbers and the strings of the value to those of its file.
+    pub(super) fn add_to(&self, numbers: &mut LongNumbers) -> Result<(), String> {
+        match self {
+            Edn::LongNumber(text) => numbers.add_number(text),
+            Edn::Text(text) => numbers.add_string(text),
+            Edn::Sequence(list) | Edn::Set(list) => list.iter().try_for_each(|value| value.add_to(numbers)),
+            Edn::Map(entries) => entries.iter().try_for_each(|(_, value)| value.add_to(numbers)),
+            Edn::Tagged(_, value) => value.add_to(numbers),
+            Edn::Nil | Edn::Bool(_) | Edn::Number(_) | Edn::Keyword(_) | Edn::Symbol(_) => Ok(()),
         }
     }
 }
@@ -153,8 +181,8 @@ impl<'a> EdnReader<'a> {
         self.skip(depth)?;
         match self.peek() {
             None => Err(self.wrong("the text ends where a value was due")),
-            Some('[') => self.sequence(']', depth),
-            Some('(') => self.sequence(')', depth),
+            Some('[') => self.sequence(']', depth).map(Edn::Sequence),
+            Some('(') => self.sequence(')', depth).map(Edn::Sequence),
             Some('{') => self.map(depth),
             Some('"') => self.string(),
             Some('\\') => self.character(),
@@ -169,7 +197,7 @@ impl<'a> EdnReader<'a> {
         }
     }
 
-    fn sequence(&mut self, closing: char, depth: usize) -> Result<Edn, EdnError> {
+    fn sequence(&mut self, closing: char, depth: usize) -> Result<Vec<Edn>, EdnError> {
         self.bump();
         let mut list = Vec::new();
         loop {
@@ -178,7 +206,7 @@ impl<'a> EdnReader<'a> {
                 None => return Err(self.wrong(format!("the text ends before `{closing}`"))),
                 Some(next) if next == closing => {
                     self.bump();
-                    return Ok(Edn::Sequence(list));
+                    return Ok(list);
                 }
                 Some(_) => list.push(self.value(depth + 1)?),
             }
@@ -186,9 +214,7 @@ impl<'a> EdnReader<'a> {
     }
 
     fn map(&mut self, depth: usize) -> Result<Edn, EdnError> {
-        let Edn::Sequence(list) = self.sequence('}', depth)? else {
-            return Err(self.wrong("not a map"));
-        };
+        let list = self.sequence('}', depth)?;
         if list.len() % 2 == 1 {
             return Err(self.wrong("a map with a key and no value"));
         }
@@ -222,15 +248,26 @@ impl<'a> EdnReader<'a> {
             Some('f') => Ok('\u{c}'),
             Some(same @ ('"' | '\\' | '\'')) => Ok(same),
             Some('u') => {
-                let digits: String = (0..4).filter_map(|_| self.bump()).collect();
-                let code = u32::from_str_radix(&digits, 16).ok();
-                // Half of a surrogate pair is not a character; what it meant is lost.
-                code.map(|code| char::from_u32(code).unwrap_or(char::REPLACEMENT_CHARACTER))
-                    .ok_or_else(|| self.wrong(format!("`\\u{digits}` is not a character")))
+                // A character beyond 16 bits is written as a surrogate pair.
+                let first = self.code_unit()?;
+                let mut second = None;
+                if (0xd800..0xdc00).contains(&first) && self.rest().starts_with("\\u") {
+                    self.advance(2);
+                    second = Some(self.code_unit()?);
+                }
+                let character =
+                    char::decode_utf16([first].into_iter().chain(second)).next().and_then(Result::ok);
+                character.ok_or_else(|| self.wrong(format!("`\\u{first:04x}` is only half of a character")))
             }
             Some(other) => Err(self.wrong(format!("`\\{other}` is not an escape sequence of a string"))),
             None => Err(self.wrong("the text ends inside a string")),
         }
+    }
+
+    /// The four digits after `\u`.
+    fn code_unit(&mut self) -> Result<u16, EdnError> {
+        let digits: String = (0..4).filter_map(|_| self.bump()).collect();
+        u16::from_str_radix(&digits, 16).map_err(|_| self.wrong(format!("`\\u{digits}` is not a character")))
     }
 
     fn character(&mut self) -> Result<Edn, EdnError> {
@@ -242,11 +279,15 @@ impl<'a> EdnReader<'a> {
             "space" => ' ',
             "tab" => '\t',
             "return" => '\r',
+            "formfeed" => '\u{c}',
+            "backspace" => '\u{8}',
             other if other.chars().count() == 1 => first,
-            other => match other.strip_prefix('u').map(|code| u32::from_str_radix(code, 16)) {
-                Some(Ok(code)) => char::from_u32(code).unwrap_or(char::REPLACEMENT_CHARACTER),
-                _ => return Err(self.wrong(format!("`\\{other}` is not a character"))),
-            },
+            other => {
+                match other.strip_prefix('u').map(|code| u32::from_str_radix(code, 16).map(char::from_u32)) {
+                    Some(Ok(Some(character))) => character,
+                    _ => return Err(self.wrong(format!("`\\{other}` is not a character"))),
+                }
+            }
         };
         Ok(Edn::Text(character.to_string()))
     }
@@ -255,7 +296,7 @@ impl<'a> EdnReader<'a> {
     fn dispatch(&mut self, depth: usize) -> Result<Edn, EdnError> {
         self.bump();
         match self.peek() {
-            Some('{') => self.sequence('}', depth),
+            Some('{') => self.sequence('}', depth).map(Edn::Set),
             // JSON has no `##NaN` and `##Inf`, and no variables.
             Some('#' | '\'') => Ok(Edn::Symbol(format!("#{}", self.word()))),
             Some('"') => self.verbatim('"', '"'),
@@ -321,10 +362,14 @@ impl<'a> EdnReader<'a> {
         }
     }
 
-    /// A number. Ratios and integers of more than 64 bits stay text, so that different ones stay different.
+    /// A number. Unlike in JSON, `1`, `1.0` and `1M` are different values.
     fn number(&self, word: &str) -> Result<Edn, EdnError> {
+        let unsupported = || self.wrong(format!("`{word:.80}` is not a supported number"));
         let decimal = word.trim_start_matches('+');
-        let decimal = decimal.strip_suffix(['N', 'M']).filter(|_| !word.contains('r')).unwrap_or(decimal);
+        if let Some(exact) = decimal.strip_suffix('M').filter(|_| !word.contains('r')) {
+            return Ok(Edn::LongNumber(format!("{}M", Decimal::parse(exact).ok_or_else(unsupported)?)));
+        }
+        let decimal = decimal.strip_suffix('N').filter(|_| !word.contains('r')).unwrap_or(decimal);
         let (sign, unsigned) = decimal.strip_prefix('-').map_or((1, decimal), |rest| (-1, rest));
         let (radix, digits) = match (unsigned.as_bytes(), unsigned.split_once('r')) {
             (_, Some((radix, digits))) => {
@@ -341,15 +386,39 @@ impl<'a> EdnReader<'a> {
         let is_integer = |part: &str| {
             !part.is_empty() && radix.is_some_and(|radix| part.chars().all(|digit| digit.is_digit(radix)))
         };
-        if digits.splitn(2, '/').all(is_integer) {
-            return Ok(Edn::Symbol(decimal.to_owned()));
+        if let Some(radix) = radix.filter(|_| is_integer(digits)) {
+            let digits = match radix {
+                10 => digits.trim_start_matches('0').to_owned(),
+                _ if digits.len() <= MAX_RADIX_DIGITS => in_decimal(digits, radix),
+                _ => return Err(self.wrong(format!("more than {MAX_RADIX_DIGITS} digits in radix {radix}"))),
+            };
+            return Ok(Edn::LongNumber(format!("{}{digits}", if sign < 0 { "-" } else { "" })));
         }
-        let is_decimal = decimal.contains(['.', 'e', 'E']);
-        match decimal.parse::<f64>().ok().filter(|_| is_decimal).and_then(Number::from_f64) {
-            Some(number) => Ok(Edn::Number(number)),
-            None => Err(self.wrong(format!("`{word}` is not a supported number"))),
+        // Clojure prints a ratio in its lowest terms.
+        if digits.splitn(2, '/').all(is_integer) {
+            return Ok(Edn::LongNumber(decimal.to_owned()));
+        }
+        let float = decimal.parse::<f64>().ok().filter(|_| decimal.contains(['.', 'e', 'E']));
+        // Adding zero turns -0.0 into 0.0, which it equals.
+        float.and_then(|float| Number::from_f64(float + 0.0)).map(Edn::Number).ok_or_else(unsupported)
+    }
+}
+
+/// The decimal digits of an integer that is written in another radix.
+fn in_decimal(digits: &str, radix: u32) -> String {
+    // The lowest digit comes first.
+    let mut decimal: Vec<u32> = Vec::new();
+    for mut carry in digits.chars().filter_map(|digit| digit.to_digit(radix)) {
+        for digit in &mut decimal {
+            carry += *digit * radix;
+            (*digit, carry) = (carry % 10, carry / 10);
+        }
+        while carry > 0 {
+            decimal.push(carry % 10);
+            carry /= 10;
         }
     }
+    decimal.into_iter().rev().filter_map(|digit| char::from_digit(digit, 10)).collect()
 }
 
 #[cfg(test)]
@@ -374,7 +443,7 @@ mod tests {
             ("true", json!(true)),
             ("-12", json!(-12)),
             ("7N", json!(7)),
-            ("[0x1f -0XFF 017 2r101 36rN 0 3M]", json!([31, -255, 15, 5, 23, 0, 3])),
+            ("[0x1f -0XFF 017 2r101 36rN 0]", json!([31, -255, 15, 5, 23, 0])),
             ("[1/3 18446744073709551616N ##NaN]", json!(["1/3", "18446744073709551616", "##NaN"])),
             ("#object[java.lang.Object 0x1e \"x\"]", json!(["java.lang.Object", 30, "x"])),
             ("[#\"\\d\\\"\" #<A <b>> #'a/b :a@n1]", json!(["\\d\\\"", "A <b>", "#'a/b", "a@n1"])),
@@ -383,7 +452,12 @@ mod tests {
             (":a.b/c", json!("a.b/c")),
             ("\"a\\n\\\"\\u0041\"", json!("a\n\"A")),
             ("\"\\t\\r\\b\\f\\\\\\'\"", json!("\t\r\u{8}\u{c}\\'")),
-            ("1.5M", json!(1.5)),
+            ("[1 1.0 1M 1.50M 15e-1M]", json!([1, 1.0, "1M", "1.5M", "1.5M"])),
+            ("1767000000.123456781M", json!("1767000000.123456781M")),
+            ("-0x10000000000000001", json!("-18446744073709551617")),
+            ("\"\\ud83d\\ude01\"", json!("😁")),
+            ("[\\formfeed \\backspace]", json!(["\u{c}", "\u{8}"])),
+            ("#{10 :a 9 #{2 1}}", json!([9, 10, "a", [1, 2]])),
             ("[\\newline \\space \\tab \\return \\x \\u0041]", json!(["\n", " ", "\t", "\r", "x", "A"])),
             ("[1, [2 nil] (3) #{4}]", json!([1, [2, null], [3], [4]])),
             ("{:a 1, \"b\" [2] 3 4}", json!({"a": 1, "b": [2], "3": 4})),
@@ -405,6 +479,9 @@ mod tests {
             ("[1 ...]", "line 1: `...` replaces values that were not printed"),
             ("99r1", "line 1: `99r1` is not a supported number"),
             ("\"\\q\"", "line 1: `\\q` is not an escape sequence of a string"),
+            ("\"\\ud83d\\u0041\"", "line 1: `\\ud83d` is only half of a character"),
+            ("\"\\ude01\"", "line 1: `\\ude01` is only half of a character"),
+            ("\\ud83d", "line 1: `\\ud83d` is not a character"),
             ("# 1", "line 1: `#` without a tag"),
             ("~x", "line 1: `~` begins no value"),
         ] {

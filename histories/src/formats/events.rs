@@ -5,10 +5,14 @@
 
 use memchr::memchr_iter;
 use rashomon_core::history::is_torn;
+use rashomon_core::json::LongNumbers;
+use rashomon_core::text::NotText;
 use rashomon_core::{ErrorTally, History, HistoryError, Kind, Op, Process, Time};
 
 use super::format::Format;
 use super::jepsen::{OpParser, OpReader};
+use super::jsonl;
+use super::unknown_fields::FieldCounts;
 use crate::scan::{self, Notation};
 use crate::stream::EventSink;
 
@@ -34,8 +38,7 @@ pub(super) struct Position {
 pub(super) enum LineError {
     /// The file is malformed or cannot be read.
     Wrong(HistoryError),
-    /// In one of Jepsen's formats, the meaning of this line depends on other lines. So the file must be read
-    /// as a whole.
+    /// The meaning of this line depends on other lines. So the file must be read as a whole.
     NotAlone(usize),
 }
 
@@ -79,7 +82,7 @@ impl LineParser {
         }
         let rest = &text[start..];
         if self.format == Format::Jsonl && self.position.lines > 0 && !rest.is_empty() && is_torn(rest) {
-            self.counts.notes.push("the last line was torn and was left out".to_owned());
+            self.counts.notes.push(jsonl::TORN.to_owned());
             return Ok(());
         }
         if rest.is_empty() { Ok(()) } else { self.parse_line(rest, sink) }
@@ -133,6 +136,7 @@ impl LineParser {
         };
         if let Some(kind) = kind {
             self.counts.has_times |= time.is_some_and(|time| time != Time(next_index));
+            self.counts.lacks_times |= time.is_none();
             self.counts.add_event(kind, time.unwrap_or(Time(next_index)));
         }
         self.position.next_index += 1;
@@ -147,12 +151,20 @@ impl LineParser {
     /// its explicit index, if any, and whether it has a time.
     fn parse_unusual(&mut self, text: &[u8]) -> Result<(Option<u64>, bool), LineError> {
         let (line, notation) = (self.position.lines, self.notation());
+        let not_text = |_| HistoryError::at(line, NotText { is_cut_off: false }.to_string());
+        let text = std::str::from_utf8(text).map_err(not_text)?;
         if self.format == Format::Jsonl {
-            self.op =
-                serde_json::from_slice(text).map_err(|error| HistoryError::at(line, error.to_string()))?;
+            let mut numbers = LongNumbers::default();
+            let (op, unknown) =
+                jsonl::parse_event(text.as_bytes(), &mut numbers, &mut FieldCounts::default())
+                    .map_err(|reason| HistoryError::at(line, reason))?;
+            if numbers.count() > 0 || unknown.is_some_and(|unknown| unknown.may_matter(&op)) {
+                return Err(LineError::NotAlone(line));
+            }
+            self.op = op;
             return Ok((Some(self.op.index), true));
         }
-        let alone = std::str::from_utf8(text).ok().and_then(|text| OpReader::of_line(text, line, notation));
+        let alone = OpReader::of_line(text, line, notation);
         let fields = alone.ok_or(LineError::NotAlone(line))?;
         let entry = OpParser::new(notation).entry(fields, line, self.position.next_index as usize)?;
         if !entry.is_self_contained() {
@@ -204,6 +216,8 @@ pub struct EventCounts {
     pub errors: ErrorTally,
     /// Whether events have times other than their positions.
     pub has_times: bool,
+    /// Whether an event of a client has no time.
+    pub lacks_times: bool,
     /// Whether an event has an earlier time than one before it.
     pub times_go_back: bool,
     /// The time of the first event.
@@ -239,6 +253,7 @@ impl EventCounts {
         self.fail += next.fail;
         self.errors.append(next.errors);
         self.has_times |= next.has_times;
+        self.lacks_times |= next.lacks_times;
         self.times_go_back |= next.times_go_back || next.first.is_some_and(|first| first < self.last);
         self.last = self.last.max(next.last);
         self.first_ok = self.first_ok.or(next.first_ok);

@@ -14,8 +14,11 @@ mod format;
 
 mod edn;
 mod source;
+mod unknown_fields;
+mod verbs;
 
 mod jepsen;
+mod jsonl;
 
 mod sessions;
 
@@ -40,7 +43,8 @@ pub use cobra::{CobraLog, is_cobra};
 pub use events::EventCounts;
 pub use format::Format;
 pub use jepsen::TestOptions;
-pub use recording::{Preview, Recording, TimeOrderError, preview, read, read_cobra, read_from};
+pub use jsonl::origin;
+pub use recording::{Preview, Recording, Start, TimeOrderError, preview, read, read_cobra, read_from};
 pub use source::HistorySource;
 pub use unsupported::Unsupported;
 pub use write::{EventFormat, EventWriter, convert, write_edn};

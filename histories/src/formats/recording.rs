@@ -1,14 +1,17 @@
 //! Reading a whole history from a file.
 
 use std::collections::BTreeMap;
-use std::io::{BufRead, Read};
+use std::io::{BufRead, BufReader, Read};
 
-use rashomon_core::{History, HistoryError, Op, Process};
+use rashomon_core::json::LongNumbers;
+use rashomon_core::{History, HistoryError, Kind, Op, Origin, Process, text};
 
 use super::cobra::{self, CobraLog};
 use super::detect::detect_checker;
-use super::format::Format;
-use super::{dbcop, jepsen, plume, sessions};
+use super::format::{Format, counted};
+use super::source::{CrToLf, has_cr_line_ends, read_text};
+use super::verbs::observes;
+use super::{dbcop, jepsen, jsonl, plume, sessions};
 
 /// How much of a file is read to detect its format.
 const START_SIZE: u64 = 64 << 10;
@@ -20,6 +23,10 @@ pub struct Recording {
     pub history: History,
     /// The format of the file.
     pub format: Format,
+    /// What the file says about the run that has recorded it.
+    pub origin: Origin,
+    /// Why the history may not be the one that the file means. No verdict on it is then valid or invalid.
+    pub doubt: Option<String>,
     /// Whether the file has the times of its events. If not, their positions replace them.
     pub has_times: bool,
     /// The name of the checker that fits the operations.
@@ -59,7 +66,23 @@ impl Recording {
         let checker = if format.is_timed() { detect_checker(&history) } else { Some("rw-register") };
         let has_times =
             format.is_timed() && history.ops().iter().any(|op| ![0, op.index].contains(&op.time.0));
-        Recording { history, format, has_times, checker, notes, left_out }
+        Recording {
+            history,
+            format,
+            origin: Origin::default(),
+            doubt: None,
+            has_times,
+            checker,
+            notes,
+            left_out,
+        }
+    }
+
+    /// Adds a note if the file has long numbers.
+    pub(super) fn with_long_numbers(mut self, numbers: &LongNumbers) -> Recording {
+        let what = "numbers fit into no integer or float, and were kept as strings";
+        self.notes.extend(counted(numbers.count() as u64, what));
+        self
     }
 
     /// Sorts the events by time. Returns `None` if they are already in that order, and an error if their
@@ -84,42 +107,50 @@ impl Recording {
 
 /// Reads a history from a stream, in the given format or in the one that its start suggests.
 pub fn read_from(mut source: impl BufRead, format: Option<Format>) -> Result<Recording, HistoryError> {
-    if let Some(format) = format {
-        return read_format(&mut source, format);
-    }
     let mut start = Vec::new();
     let io = |source| HistoryError::Io { line: 1, source };
     source.by_ref().take(START_SIZE).read_to_end(&mut start).map_err(io)?;
-    read_format(&mut start.as_slice().chain(source), Format::of_start(&start)?)
-}
-
-/// Reads a history in this format.
-pub fn read(format: Format, text: &str) -> Result<Recording, HistoryError> {
-    read_format(&mut text.as_bytes(), format)
-}
-
-fn read_format(source: &mut dyn BufRead, format: Format) -> Result<Recording, HistoryError> {
+    let format = format.map_or_else(|| Format::of_start(&start), Ok)?;
+    let source: &mut dyn BufRead = &mut start.as_slice().chain(source);
     let plain = |history| Recording::new(history, format, Vec::new(), Vec::new());
     match format {
-        Format::Jsonl => {
-            let history = History::read(source)?;
-            let torn = history.torn().then(|| "the last line was torn and was left out".to_owned());
-            Ok(Recording::new(history, format, torn.into_iter().collect(), Vec::new()))
-        }
+        Format::Jsonl => jsonl::read(&mut decoded(source, &start), &text::prefix(&start).replace('\r', "\n")),
         Format::JepsenEdn
         | Format::JepsenJson
         | Format::JepsenText
         | Format::JepsenLog
         | Format::PorcupineEtcd
-        | Format::PorcupineKv => jepsen::read(source, format),
-        Format::Plume => sessions::history(&plume::read(source)?).map(plain),
-        Format::Dbcop => sessions::history(&dbcop::read(source)?).map(plain),
-        Format::Cobra => {
-            let mut bytes = Vec::new();
-            source.read_to_end(&mut bytes).map_err(|source| HistoryError::Io { line: 1, source })?;
-            read_cobra(&[CobraLog { name: "the log", bytes: &bytes }])
+        | Format::PorcupineKv => jepsen::read(decoded(source, &start), format),
+        Format::Plume => sessions::history(&plume::read(decoded(source, &start))?).map(plain),
+        Format::Dbcop if dbcop::is_binary(&start) => {
+            sessions::history(&dbcop::read_binary(&read_bytes(source)?)?).map(plain)
         }
+        Format::Dbcop => {
+            sessions::history(&dbcop::read_json(&read_text(decoded(source, &start))?)?).map(plain)
+        }
+        Format::Cobra => read_cobra(&[CobraLog { name: "the log", bytes: &read_bytes(source)? }]),
     }
+}
+
+/// Reads a history in this format.
+pub fn read(format: Format, text: &str) -> Result<Recording, HistoryError> {
+    read_from(text.as_bytes(), Some(format))
+}
+
+/// The text of a source that begins with `start`, in UTF-8 and with LF at the end of each line.
+fn decoded<'s>(source: &'s mut dyn BufRead, start: &[u8]) -> Box<dyn BufRead + 's> {
+    let text = text::Reader::new(source);
+    if has_cr_line_ends(&text::prefix(start)) {
+        Box::new(BufReader::new(CrToLf(text)))
+    } else {
+        Box::new(text)
+    }
+}
+
+fn read_bytes(source: &mut dyn BufRead) -> Result<Vec<u8>, HistoryError> {
+    let mut bytes = Vec::new();
+    source.read_to_end(&mut bytes).map_err(|source| HistoryError::Io { line: 1, source })?;
+    Ok(bytes)
 }
 
 /// Reads a history from Cobra's logs, one for each session.
@@ -140,19 +171,51 @@ pub struct Preview {
     pub checker: Option<&'static str>,
 }
 
-/// Guesses the checker from `start`, the beginning of a file. Returns `None` if the file cannot be streamed
-/// and must be read as a whole.
-pub fn preview(format: Format, start: &str) -> Option<Preview> {
-    let lines = match format {
-        Format::Jsonl | Format::JepsenJson | Format::JepsenEdn => &start[..=start.rfind('\n')?],
-        _ => return None,
-    };
-    let is_sequence = lines.trim_start().starts_with(['[', '(']);
-    let closed = [lines.to_owned(), format!("{}]", lines.trim_end().trim_end_matches(','))];
-    let recording = closed[usize::from(is_sequence)..].iter().find_map(|text| read(format, text).ok())?;
+/// Whether a file can be checked while it is read, as far as its start shows.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Start {
+    /// It can.
+    Streamable(Preview),
+    /// Later events may still change the checker, or the meaning of the values.
+    TooShort,
+    /// It must be read as a whole.
+    NotStreamable,
+}
+
+/// Examines `start`, the beginning of a file. The result allows streaming only if that gives the same verdict
+/// as reading the whole file.
+pub fn preview(format: Format, start: &str, is_checker_known: bool) -> Start {
+    let Some(recording) = read_start(format, start) else { return Start::NotStreamable };
+    let ops = recording.history.ops();
     // Only the whole file shows whether values are pairs with a key, or the processes of ops that do not name
     // them.
-    let is_keyed = recording.history.ops().iter().any(|op| op.key.is_some());
-    let is_clear = recording.notes.is_empty() && (format == Format::Jsonl || !is_keyed);
-    is_clear.then_some(Preview { format, checker: recording.checker })
+    let is_keyed = format != Format::Jsonl && ops.iter().any(|op| op.key.is_some());
+    if is_keyed || !recording.notes.is_empty() {
+        return Start::NotStreamable;
+    }
+    // Updates alone fit several checkers, and do not show whether their values are such pairs.
+    let has_result = ops.iter().any(|op| op.kind == Kind::Ok && observes(&op.f));
+    let is_settled = if is_checker_known {
+        has_result || format == Format::Jsonl
+    } else {
+        has_result && recording.checker.is_some()
+    };
+    if is_settled {
+        Start::Streamable(Preview { format, checker: recording.checker })
+    } else {
+        Start::TooShort
+    }
+}
+
+/// Reads the whole lines in `start`, if the file may have one event a line.
+fn read_start(format: Format, start: &str) -> Option<Recording> {
+    let has_lines = match format {
+        Format::Jsonl => jsonl::is_header(start.lines().next()?),
+        Format::JepsenJson | Format::JepsenEdn => true,
+        _ => false,
+    };
+    let lines = &start[..=start.rfind('\n').filter(|_| has_lines && !has_cr_line_ends(start))?];
+    let is_sequence = lines.trim_start().starts_with(['[', '(']);
+    let closed = [lines.to_owned(), format!("{}]", lines.trim_end().trim_end_matches(','))];
+    closed[usize::from(is_sequence)..].iter().find_map(|text| read(format, text).ok())
 }

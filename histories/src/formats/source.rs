@@ -4,9 +4,7 @@ use std::io::{self, BufRead, Read};
 
 use memchr::memchr_iter;
 use rashomon_core::HistoryError;
-
-/// The longest line that is read.
-const MAX_LENGTH: u64 = 16 << 20;
+use rashomon_core::history::MAX_LINE;
 
 /// A file that can be read from its start more than once.
 pub trait HistorySource {
@@ -40,14 +38,32 @@ impl HistorySource for &[u8] {
     }
 }
 
+/// Whether the lines of a text with this start end with CR alone.
+pub(super) fn has_cr_line_ends(start: &str) -> bool {
+    start.find(['\r', '\n']).is_some_and(|end| {
+        let rest = start[end..].trim_start_matches('\r');
+        !rest.starts_with('\n')
+    })
+}
+
+/// Turns each CR of a text into LF.
+pub(super) struct CrToLf<R>(pub(super) R);
+
+impl<R: Read> Read for CrToLf<R> {
+    fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
+        let length = self.0.read(buffer)?;
+        buffer[..length].iter_mut().filter(|byte| **byte == b'\r').for_each(|byte| *byte = b'\n');
+        Ok(length)
+    }
+}
+
 /// Reads all of a text.
 pub(super) fn read_text(mut source: impl BufRead) -> Result<String, HistoryError> {
-    let mut bytes = Vec::new();
-    source.read_to_end(&mut bytes).map_err(|source| HistoryError::Io { line: 1, source })?;
-    String::from_utf8(bytes).map_err(|error| {
-        let before = &error.as_bytes()[..error.utf8_error().valid_up_to()];
-        HistoryError::at(1 + memchr_iter(b'\n', before).count(), "not UTF-8 text")
-    })
+    let mut text = String::new();
+    match source.read_to_string(&mut text) {
+        Ok(_) => Ok(text),
+        Err(source) => Err(HistoryError::Io { line: text.split('\n').count(), source }),
+    }
 }
 
 /// Appends the next lines of a source to `text`: `size` bytes, and the rest of the last line. Returns whether
@@ -61,11 +77,12 @@ pub(super) fn read_lines(
     let io = |source| HistoryError::Io { line: before + 1, source };
     Read::take(&mut *source, size).read_to_end(text).map_err(io)?;
     if !text.ends_with(b"\n") {
-        let length = Read::take(&mut *source, MAX_LENGTH).read_until(b'\n', text).map_err(io)?;
-        if length as u64 == MAX_LENGTH && !text.ends_with(b"\n") {
+        let length = Read::take(&mut *source, MAX_LINE).read_until(b'\n', text).map_err(io)?;
+        if length as u64 == MAX_LINE && !text.ends_with(b"\n") {
             let line = before + memchr_iter(b'\n', text).count() + 1;
-            return Err(HistoryError::at(line, format!("a line of more than {MAX_LENGTH} bytes")));
+            return Err(HistoryError::at(line, format!("a line of more than {MAX_LINE} bytes")));
         }
     }
-    Ok(!source.fill_buf().map_err(io)?.is_empty())
+    let line = || before + memchr_iter(b'\n', text).count() + 1;
+    Ok(!source.fill_buf().map_err(|source| HistoryError::Io { line: line(), source })?.is_empty())
 }

@@ -1,5 +1,6 @@
 //! Recognizes files that users may mistake for readable histories, to give a helpful error.
 
+use rashomon_core::text;
 use thiserror::Error;
 
 /// A kind of file that is not read. Its message says what to use instead.
@@ -32,6 +33,11 @@ pub enum Unsupported {
     /// An archive of several files.
     #[error("this is a zip or tar archive; unpack it, and name the folder")]
     Archive,
+    /// A file that this program has compressed.
+    #[error(
+        "this file is compressed with {0}, and only gzip and Zstandard are read; pipe it: `{0} -dc FILE | rashomon check -`"
+    )]
+    Compressed(&'static str),
 }
 
 const BESIDE: &str = "name history.edn, history.txt or jepsen.log in the same folder";
@@ -39,7 +45,7 @@ const BESIDE: &str = "name history.edn, history.txt or jepsen.log in the same fo
 impl Unsupported {
     /// The kind of a file that starts with these bytes.
     pub(super) fn detect(start: &[u8]) -> Option<Unsupported> {
-        let text = String::from_utf8_lossy(start);
+        let text = text::prefix(start);
         let has = |names: &[&str]| names.iter().all(|name| text.contains(&format!("\"{name}\"")));
         let is_other_json = text.trim_start().starts_with(['{', '[']) && !has(&["type", "f"]);
         let is_op =
@@ -47,6 +53,8 @@ impl Unsupported {
         let first = text.split_whitespace().next().unwrap_or_default().to_ascii_lowercase();
         Some(match start {
             [b'J', b'E', b'P', b'S', b'E', b'N', 0, ..] => Unsupported::JepsenTest,
+            [0xfd, b'7', b'z', b'X', b'Z', 0, ..] => Unsupported::Compressed("xz"),
+            [b'B', b'Z', b'h', b'1'..=b'9', ..] => Unsupported::Compressed("bzip2"),
             // Fressian's codes for a map and for the list of its entries.
             [0xc0, 0xe4..=0xee, ..] => Unsupported::Fressian,
             _ if start.starts_with(b"PK\x03\x04") || start.get(256..262) == Some(b"\0ustar") => {

@@ -2,8 +2,7 @@
 
 use std::io::{self, Write};
 
-use rashomon_core::history::HEADER;
-use rashomon_core::{History, Kind, Op, Process, Value};
+use rashomon_core::{History, Kind, Op, Origin, Process, Value};
 use serde::Serialize;
 use serde_json::ser::{Formatter, Serializer};
 
@@ -40,9 +39,13 @@ pub struct EventWriter<W> {
 
 impl<W: Write> EventWriter<W> {
     /// Creates the writer, and writes the header if the format has one.
-    pub fn new(mut sink: W, format: EventFormat) -> io::Result<EventWriter<W>> {
+    pub fn new(sink: W, format: EventFormat) -> io::Result<EventWriter<W>> {
+        EventWriter::with_origin(sink, format, &Origin::default())
+    }
+
+    fn with_origin(mut sink: W, format: EventFormat, origin: &Origin) -> io::Result<EventWriter<W>> {
         if format == EventFormat::Jsonl {
-            writeln!(sink, "{HEADER}")?;
+            writeln!(sink, "{}", origin.header())?;
         }
         Ok(EventWriter { sink, format })
     }
@@ -90,15 +93,21 @@ pub fn convert<W: Write>(recording: &Recording, to: Format, mut sink: W) -> io::
             return Err(io::Error::new(io::ErrorKind::Unsupported, reason));
         }
     };
-    Ok((sink, left_out.chain(notes).collect()))
+    let checkers = recording.origin.checkers.as_ref().filter(|_| to != Format::Jsonl);
+    let checkers = checkers.map(|names| format!("left out: the checkers of the run: {}", names.join(", ")));
+    Ok((sink, left_out.chain(checkers).chain(recording.doubt.clone()).chain(notes).collect()))
 }
 
 fn convert_events<W: Write>(recording: &Recording, to: EventFormat, sink: W) -> io::Result<(W, Vec<String>)> {
-    let mut writer = EventWriter::new(sink, to)?;
+    let mut writer = EventWriter::with_origin(sink, to, &recording.origin)?;
     let nil_reads_anything = recording.format.nil_reads_anything();
     let (mut unknown_reads, mut null_reads, mut refused) = (0, 0, 0);
+    // A set or a counter that is null is empty, in every format.
+    let has_registers = !recording.history.ops().iter().any(|op| op.f == "add" || op.f == "broadcast");
+    let mut whole_floats = 0;
     for op in recording.history.ops() {
-        let is_null_read = op.kind == Kind::Ok && op.f == "read" && op.value.is_null();
+        let is_null_read = has_registers && op.kind == Kind::Ok && op.f == "read" && op.value.is_null();
+        whole_floats += u64::from(to == EventFormat::Jsonl && has_whole_float(&op.value));
         match to {
             EventFormat::Jsonl if is_null_read && nil_reads_anything => {
                 unknown_reads += 1;
@@ -114,6 +123,7 @@ fn convert_events<W: Write>(recording: &Recording, to: EventFormat, sink: W) -> 
         }
     }
     let notes = [
+        counted(whole_floats, "events have a number such as 1.0, which equals 1 in JSON, but not in EDN"),
         counted(
             unknown_reads,
             "reads that answered nil may have read anything, which Rashomon's format cannot express; they became info, \
@@ -131,6 +141,15 @@ fn convert_events<W: Write>(recording: &Recording, to: EventFormat, sink: W) -> 
         ),
     ];
     Ok((writer.finish()?, notes.into_iter().flatten().collect()))
+}
+
+fn has_whole_float(value: &Value) -> bool {
+    match value {
+        Value::Number(number) => number.is_f64() && number.as_f64().is_some_and(|float| float.fract() == 0.0),
+        Value::Array(list) => list.iter().any(has_whole_float),
+        Value::Object(fields) => fields.values().any(has_whole_float),
+        Value::Null | Value::Bool(_) | Value::String(_) => false,
+    }
 }
 
 /// The history in Jepsen's EDN, one op a line. Keys become tuples.

@@ -7,7 +7,7 @@
 mod sums;
 
 use rashomon_core::history::Pair;
-use rashomon_core::{History, Kind, Phase, Value, Verdict};
+use rashomon_core::{History, Kind, Phase, Verdict};
 use serde_json::json;
 
 use crate::Budget;
@@ -206,7 +206,8 @@ impl<'h> Operations<'h> {
             }
             ("read", None) => {}
             ("read", Some(value)) => {
-                let value = Value::as_i64(value);
+                // A counter that does not exist yet counts as 0.
+                let value = if value.is_null() { Some(0) } else { value.as_i64() };
                 let value =
                     value.ok_or_else(|| wrong(&pair, "a read of a counter returns a whole number"))?;
                 self.reads.push((pair, value));

@@ -57,6 +57,8 @@ impl DataType for Counter {
                 self.may_shrink |= amount < 0;
                 Ok(Some(CounterAction::Add(amount)))
             }
+            // A counter that does not exist yet counts as 0.
+            "read" if returned(pair).is_some_and(Value::is_null) => Ok(Some(CounterAction::Read(0))),
             "read" => returned(pair).map(|value| integer(value).map(CounterAction::Read)).transpose(),
             other => Err(format!("the model counter has no operation `{other}`")),
         }

@@ -94,7 +94,7 @@ pub(super) const DESCRIPTIONS: &[Description] = &[
         summary: "every read of a counter is within the bounds that the earlier and concurrent adds allow",
         notes: "A read must include the adds that were acknowledged before it began. It may or may not \
             include each add that overlaps it.",
-        operations: "`add` integer, which may be negative; `read` -> sum.",
+        operations: "`add` integer, which may be negative; `read` -> sum, or null for 0.",
         indeterminate: "an `add` widens the bounds of all later reads.",
         anomalies: "below-bounds, above-bounds.",
         source: "Jepsen's `counter`, which takes no negative adds.",

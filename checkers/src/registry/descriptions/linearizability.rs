@@ -38,7 +38,7 @@ pub(super) const DESCRIPTIONS: &[Description] = &[
         checker: "linearizable-counter",
         summary: "the adds and reads of a counter are linearizable",
         notes: "",
-        operations: "`add` integer; `read` -> sum.",
+        operations: "`add` integer; `read` -> sum, or null for 0.",
         indeterminate: "as for `linearizable-register`.",
         anomalies: "nonlinearizable.",
         source: "Herlihy and Wing 1990.",

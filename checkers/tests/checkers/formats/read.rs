@@ -252,7 +252,10 @@ fn errors_name_line_and_reason() {
         ("[{:process 0 :f :read}]", "line 1: the op has no :type"),
         ("[{:process 0 :type :invoke}]", "line 1: the op has no :f"),
         ("[{:process 0 :type :invoke :f 7}]", "line 1: :f 7 is not a name"),
-        ("[{:process 0 :type :invoke :f :read :time -5}]", "line 1: :time -5 is not a count"),
+        (
+            "[{:process 0 :type :invoke :f :read :time -5}]",
+            "line 1: :time -5 is not a whole number of nanoseconds since the start of the test",
+        ),
         ("[\n{:process 0 :type :invoke :f :read}\n", "line 3: the text ends inside a sequence"),
         ("[]\n7", "line 2: something follows the sequence of ops"),
         ("[7]", "line 1: an op is a map"),

@@ -120,9 +120,10 @@ fn notes_name_what_is_lost() {
                 {:process 0 :type :ok :f :read :value nil :clock-offsets {}}\n";
     let jepsen = read_from(text.as_bytes(), None).unwrap();
     let (ours, notes) = written(&jepsen, EventFormat::Jsonl);
-    assert_eq!(notes.len(), 2, "{notes:?}");
+    assert_eq!(notes.len(), 3, "{notes:?}");
     assert_eq!(notes[0], "left out: fields of ops, with how many had them: clock-offsets (1)");
-    assert!(notes[1].starts_with("1 reads that answered nil may have read anything"), "{notes:?}");
+    assert!(notes[1].contains("the unknown field `:clock-offsets` could hold it"), "{notes:?}");
+    assert!(notes[2].starts_with("1 reads that answered nil may have read anything"), "{notes:?}");
     let again = read_from(ours.as_bytes(), None).unwrap();
     assert_eq!(again.history.ops()[1].kind, Kind::Info);
 

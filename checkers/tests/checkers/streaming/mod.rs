@@ -8,7 +8,7 @@ use std::io::{self, BufRead};
 
 use crate::histories::{Choice, cases, choices, observe};
 use proptest::prelude::*;
-use rashomon_checkers::formats::{Format, HistorySource, Preview, preview, read, write_edn};
+use rashomon_checkers::formats::{Format, HistorySource, Preview, Start, preview, read, write_edn};
 use rashomon_checkers::generate::{HistoryConfig, HistoryKind};
 use rashomon_checkers::registry::find;
 use rashomon_checkers::{Budget, Question, check, check_stream, checker_for};
@@ -86,10 +86,14 @@ fn the_start_of_a_file_suggests_a_checker() {
         let history = clients.history(subject, None);
         for (format, text) in texts(&history) {
             let checker = find(subject.name()).map(|entry| entry.name);
-            assert_eq!(preview(format, &text[..20_000]), Some(Preview { format, checker }), "{subject}");
+            assert_eq!(
+                preview(format, &text[..20_000], false),
+                Start::Streamable(Preview { format, checker }),
+                "{subject}"
+            );
         }
     }
-    assert_eq!(preview(Format::Plume, "r(1,1,1,1)\n"), None);
+    assert_eq!(preview(Format::Plume, "r(1,1,1,1)\n", true), Start::NotStreamable);
 }
 
 /// A file that notes whether it was read completely.

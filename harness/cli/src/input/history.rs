@@ -9,11 +9,11 @@ use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
 use indicatif::ProgressBar;
-use rashomon_checkers::formats::{self, CobraLog, Format, HistorySource, Preview, Recording};
+use rashomon_checkers::formats::{self, CobraLog, Format, HistorySource, Preview, Recording, Start};
 use rashomon_checkers::{
     Budget, CheckError, Question, StreamedVerdict, check_stream, checker_for, suggest_initial,
 };
-use rashomon_core::{Cause, HistoryError, Validity};
+use rashomon_core::{Cause, HistoryError, Origin, Validity, text};
 use serde_json::{Value, json};
 
 use super::compressed::{decompressed, is_compressed};
@@ -87,7 +87,9 @@ impl From<HistoryError> for InputFailure {
             HistoryError::Malformed { line, reason } => {
                 InputFailure { line: Some(line), ..InputFailure::input(reason) }
             }
-            HistoryError::Io { source, .. } => InputFailure::input(source),
+            HistoryError::Io { line, source } => {
+                InputFailure { line: text::NotText::of(&source).map(|_| line), ..InputFailure::input(source) }
+            }
             other => InputFailure::input(other),
         }
     }
@@ -118,7 +120,7 @@ const PREVIEW: usize = 1 << 17;
 
 /// The content of a history, which can be read more than once.
 pub(crate) enum Content {
-    /// A small standard input, or a small file that was compressed.
+    /// A small input that cannot be read again where it is.
     Memory(Vec<u8>),
     File {
         path: PathBuf,
@@ -131,7 +133,8 @@ pub(crate) enum Content {
 }
 
 impl Content {
-    /// Opens a history. Reads all of a standard input, a pipe or a compressed file; `bar` shows the progress.
+    /// Opens a history. Reads all of a standard input, a pipe, or a file that must be decompressed or
+    /// decoded; `bar` shows the progress.
     pub(crate) fn open(source: &Source, bar: &ProgressBar) -> Result<Content, InputFailure> {
         match source {
             Source::StandardInput => Content::spool(bar.wrap_read(io::stdin().lock())),
@@ -140,7 +143,7 @@ impl Content {
                 let (about, mut start) = (file.metadata()?, Vec::new());
                 (&file).take(4).read_to_end(&mut start)?;
                 // A pipe can be read only once.
-                if is_compressed(&start) || !about.is_file() {
+                if is_compressed(&start) || !text::is_verbatim(&start) || !about.is_file() {
                     return Content::spool(bar.wrap_read(Cursor::new(start).chain(file)));
                 }
                 Ok(Content::File { path: path.clone(), size: about.len(), _temporary: None })
@@ -150,7 +153,17 @@ impl Content {
         }
     }
 
-    /// Keeps a small text in memory, and copies a large one to a temporary file.
+    /// What the history says about the run that has recorded it.
+    pub(crate) fn origin(&self) -> Result<Origin, InputFailure> {
+        let start = match self {
+            Content::Memory(bytes) => text::prefix(&bytes[..bytes.len().min(PREVIEW)]),
+            Content::File { path, .. } => text::prefix(&read_start(path, PREVIEW)?),
+            Content::CobraLogs(_) => String::new(),
+        };
+        Ok(formats::origin(&start)?)
+    }
+
+    /// Keeps a small text in memory, and copies a large one to a temporary file, in UTF-8.
     fn spool(input: impl Read) -> Result<Content, InputFailure> {
         let mut input = decompressed(BufReader::with_capacity(1 << 16, input))?;
         let mut part = Vec::new();
@@ -160,11 +173,14 @@ impl Content {
         let folder = std::env::temp_dir();
         let failed = |error| InputFailure::output(format!("the history to {}", folder.display()), &error);
         let (mut file, mut size) = (nameless_file(&folder).map_err(failed)?, 0);
-        while !part.is_empty() {
-            file.write_all(&part).map_err(failed)?;
-            size += part.len() as u64;
-            part.clear();
-            input.by_ref().take(PREVIEW as u64).read_to_end(&mut part)?;
+        let bytes = BufReader::with_capacity(PREVIEW, part.as_slice().chain(input));
+        let mut input: Box<dyn BufRead> =
+            if text::is_verbatim(&part) { Box::new(bytes) } else { Box::new(text::Reader::new(bytes)) };
+        while let next @ [_, ..] = input.fill_buf()? {
+            file.write_all(next).map_err(failed)?;
+            let length = next.len();
+            size += length as u64;
+            input.consume(length);
         }
         let path = PathBuf::from(format!("/proc/self/fd/{}", file.as_raw_fd()));
         Ok(Content::File { path, size, _temporary: Some(file) })
@@ -261,21 +277,26 @@ impl HistorySource for FileSource<'_> {
     }
 }
 
+fn read_start(path: &Path, size: usize) -> io::Result<Vec<u8>> {
+    let mut start = Vec::new();
+    File::open(path)?.take(size as u64).read_to_end(&mut start)?;
+    Ok(start)
+}
+
 /// Reads the start of a file to decide whether and how to check it as a stream. Reads further if the first
-/// operations suggest no checker, as when all are reads.
+/// operations leave that open, as when all are reads.
 fn preview(
     path: &Path,
     format: Option<Format>,
     is_checker_known: bool,
 ) -> Result<Option<Preview>, InputFailure> {
     for size in [PREVIEW, PREVIEW << 3, PREVIEW << 6] {
-        let mut start = Vec::new();
-        File::open(path)?.take(size as u64).read_to_end(&mut start)?;
+        let start = read_start(path, size)?;
         let format = format.map_or_else(|| Format::of_start(&start), Ok)?;
-        let start = String::from_utf8_lossy(&start);
-        match formats::preview(format, &start) {
-            Some(preview) if preview.checker.is_none() && !is_checker_known => {}
-            preview => return Ok(preview),
+        match formats::preview(format, &text::prefix(&start), is_checker_known) {
+            Start::Streamable(preview) => return Ok(Some(preview)),
+            Start::NotStreamable => break,
+            Start::TooShort => {}
         }
     }
     Ok(None)
@@ -304,7 +325,11 @@ pub(crate) fn check_large(
     }
     let (started, reading) = (Instant::now(), Cell::default());
     let file = FileSource { path, size: *size, name: source.to_string(), bar, started, reading };
-    let streamed = check_stream(&file, format, checker.as_ref(), budget)?;
+    let streamed = match check_stream(&file, format, checker.as_ref(), budget) {
+        // The reader of a whole file of Jepsen's infers what its events lack, such as invocations.
+        Err(HistoryError::Malformed { .. }) if format != Format::Jsonl => None,
+        streamed => streamed?,
+    };
     // The first operations may suggest a checker that later ones do not fit. Then nothing was checked.
     let has_wrong_checker = |streamed: &StreamedVerdict| {
         question.checker.is_none()

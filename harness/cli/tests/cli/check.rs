@@ -29,18 +29,6 @@ fn without_indices(history: &str) -> String {
 }
 
 #[test]
-fn the_history_of_a_run_is_checked_by_the_rules_of_its_workload() {
-    let folder = folder();
-    run(&folder, "sim zab --nemesis none --workload session-register --time-limit 2s --seed 1").exits(0);
-    let latest = folder.path().join("runs/latest");
-    run(&latest, "check history.jsonl").exits(0).logs("session-guarantees");
-    run(&latest, "check history.jsonl --model register").logs("linearizable-register");
-    // A run that was killed has only its plan.
-    std::fs::remove_file(latest.join("facts.json")).unwrap();
-    run(&folder, "check runs/latest/history.jsonl").exits(0).logs("session-guarantees");
-}
-
-#[test]
 fn the_worst_of_several_files_decides_the_exit_code() {
     let folder = folder();
     let check = |arguments: &str| run(&folder, &format!("check {arguments}"));

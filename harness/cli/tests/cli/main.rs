@@ -9,6 +9,7 @@ mod support;
 mod ack_queue;
 mod book;
 mod check;
+mod check_files;
 mod commands;
 mod compare;
 mod compare_nights;

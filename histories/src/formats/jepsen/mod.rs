@@ -12,8 +12,8 @@ mod values;
 mod read;
 
 use op::Entry;
-pub(super) use op::{OpParser, OpReader};
+pub(super) use op::{OpParser, OpReader, time_of};
 pub(super) use read::read;
 pub use text::TestOptions;
 pub(super) use text::detect_text;
-pub(super) use values::{TUPLE, is_ambiguous, without_results};
+pub(super) use values::{TUPLE, is_ambiguous, is_transaction, without_results};

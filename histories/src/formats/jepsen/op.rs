@@ -1,16 +1,16 @@
 //! From the text of one of Jepsen's ops to an [`Op`].
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 
+use rashomon_core::json::{self, LongNumbers};
 use rashomon_core::{HistoryError, Kind, Map, Op, Process, Time, Value};
-use serde_json::json;
+use serde_json::value::RawValue;
+use serde_json::{Deserializer, json};
 
 use super::values::{TUPLE, extend_short_reads, is_transaction};
 use crate::formats::edn::{Edn, EdnError, EdnReader};
+use crate::formats::unknown_fields::{Candidates, FieldCounts};
 use crate::scan::Notation;
-
-/// The maximum number of different unknown fields that are counted.
-const MAX_UNKNOWN_FIELDS: usize = 64;
 
 /// The fields of an op.
 pub(in crate::formats) struct OpFields {
@@ -24,6 +24,8 @@ pub(in crate::formats) struct OpReader<'t> {
     text: EdnReader<'t>,
     notation: Notation,
     place: Place,
+    /// The long numbers in the values so far.
+    pub(super) numbers: LongNumbers,
 }
 
 /// Where the next op stands.
@@ -37,14 +39,24 @@ enum Place {
 
 impl<'t> OpReader<'t> {
     pub(in crate::formats) fn new(text: &'t str, notation: Notation) -> OpReader<'t> {
-        OpReader { text: EdnReader::new(text, 1), notation, place: Place::Start }
+        OpReader {
+            text: EdnReader::new(text, 1),
+            notation,
+            place: Place::Start,
+            numbers: LongNumbers::default(),
+        }
     }
 
-    /// The op in a line of a file, if that is all that the line contains.
+    /// The op in a line of a file, if that is all that the line contains. Only the whole file shows whether
+    /// a long number can be kept, so an op with one is not returned.
     pub(in crate::formats) fn of_line(text: &'t str, line: usize, notation: Notation) -> Option<OpFields> {
-        let mut reader = OpReader { text: EdnReader::new(text, line), notation, place: Place::TopLevel };
+        let mut reader = OpReader {
+            text: EdnReader::new(text, line),
+            place: Place::TopLevel,
+            ..OpReader::new(text, notation)
+        };
         let (_, fields) = reader.next_op().ok()??;
-        matches!(reader.next_op(), Ok(None)).then_some(fields)
+        (matches!(reader.next_op(), Ok(None)) && reader.numbers.count() == 0).then_some(fields)
     }
 
     /// The next op, and the line on which it begins.
@@ -74,40 +86,49 @@ impl<'t> OpReader<'t> {
         let fields = match self.notation {
             Notation::Edn => match self.text.next_value().map_err(wrong)? {
                 // Newer versions of Jepsen write records, `#jepsen.history.Op{...}`.
-                Some((_, Edn::Tagged(_, value))) => edn_fields(*value, line)?,
-                Some((_, value)) => edn_fields(value, line)?,
+                Some((_, Edn::Tagged(_, value))) => edn_fields(*value, line, &mut self.numbers)?,
+                Some((_, value)) => edn_fields(value, line, &mut self.numbers)?,
                 None => return Ok(None),
             },
-            Notation::Json => {
-                let mut values = serde_json::Deserializer::from_str(self.text.rest()).into_iter::<Value>();
-                let value = values.next().transpose();
-                let value =
-                    value.map_err(|error| HistoryError::at(line + error.line() - 1, reason_of(&error)));
-                let Some(Value::Object(map)) = value? else {
-                    return Err(HistoryError::at(line, "an op is an object"));
-                };
-                self.text.advance(values.byte_offset());
-                OpFields { map, is_tuple: false }
-            }
+            Notation::Json => match self.json_value(line)? {
+                Value::Object(map) => OpFields { map, is_tuple: false },
+                _ => return Err(HistoryError::at(line, "an op is an object")),
+            },
         };
         Ok(Some((line, fields)))
     }
+
+    /// The next value of JSON, which begins on this line.
+    fn json_value(&mut self, line: usize) -> Result<Value, HistoryError> {
+        let rest = self.text.rest();
+        let mut values = Deserializer::from_str(rest).into_iter::<Value>();
+        if let Some(Ok(value)) = values.next()
+            && json::is_exact(&value)
+        {
+            self.numbers.add_strings(&value["value"]).map_err(|reason| HistoryError::at(line, reason))?;
+            self.text.advance(values.byte_offset());
+            return Ok(value);
+        }
+        let wrong = |error: serde_json::Error| {
+            HistoryError::at(line + error.line().saturating_sub(1), json::reason(&error))
+        };
+        let mut texts = Deserializer::from_str(rest).into_iter::<&RawValue>();
+        let text = texts.next().transpose().map_err(wrong)?.map_or("", RawValue::get);
+        self.text.advance(texts.byte_offset());
+        self.numbers.parse(text).map_err(wrong)
+    }
 }
 
-/// The message of a JSON error without its line and column, which are relative to one event and would
-/// mislead.
-fn reason_of(error: &serde_json::Error) -> String {
-    let text = error.to_string();
-    text.rsplit_once(" at line ").map_or(text.clone(), |(reason, _)| reason.to_owned())
-}
-
-fn edn_fields(value: Edn, line: usize) -> Result<OpFields, HistoryError> {
+fn edn_fields(value: Edn, line: usize, numbers: &mut LongNumbers) -> Result<OpFields, HistoryError> {
     let Edn::Map(entries) = value else { return Err(HistoryError::at(line, "an op is a map")) };
     let mut map = Map::new();
     let mut is_tuple = false;
     for (key, value) in entries {
         let Edn::Keyword(key) = key else { continue };
-        is_tuple |= key == "value" && matches!(&value, Edn::Tagged(tag, _) if tag == TUPLE);
+        if key == "value" {
+            is_tuple |= matches!(&value, Edn::Tagged(tag, _) if tag == TUPLE);
+            value.add_to(numbers).map_err(|reason| HistoryError::at(line, reason))?;
+        }
         map.entry(key).or_insert_with(|| value.into_json());
     }
     Ok(OpFields { map, is_tuple })
@@ -141,6 +162,7 @@ pub(in crate::formats) struct Entry {
     pub(super) is_final: bool,
     /// Whether its value only looks like one of Jepsen's conventions, and must be read as written.
     pub(super) is_verbatim: bool,
+    pub(super) unknown: Option<Box<Candidates>>,
 }
 
 /// What an op says about its process.
@@ -162,27 +184,21 @@ impl Entry {
 
     /// Whether the event can be interpreted without the other events of the file, as streaming requires.
     pub(in crate::formats) fn is_self_contained(&self) -> bool {
-        self.process == ProcessField::Known && !self.is_tuple
+        self.process == ProcessField::Known
+            && !self.is_tuple
+            && !self.unknown.as_ref().is_some_and(|unknown| unknown.may_matter(&self.op))
     }
 }
 
 /// Converts the parsed fields of Jepsen's events into Rashomon's events.
 pub(in crate::formats) struct OpParser {
     notation: Notation,
-    /// The fields that Rashomon's events cannot store, each with the number of events that had it.
-    unknown_fields: BTreeMap<String, u64>,
+    pub(super) unknown_fields: FieldCounts,
 }
 
 impl OpParser {
     pub(in crate::formats) fn new(notation: Notation) -> OpParser {
-        OpParser { notation, unknown_fields: BTreeMap::new() }
-    }
-
-    /// The unknown fields in words, if there were any.
-    pub(super) fn left_out(&self) -> Option<String> {
-        let fields: Vec<String> =
-            self.unknown_fields.iter().map(|(name, ops)| format!("{name} ({ops})")).collect();
-        (!fields.is_empty()).then(|| format!("fields of ops, with how many had them: {}", fields.join(", ")))
+        OpParser { notation, unknown_fields: FieldCounts::default() }
     }
 
     /// The op with these fields, at this line of its file and this position among the ops.
@@ -197,7 +213,8 @@ impl OpParser {
 
     fn parse(&mut self, fields: OpFields, line: usize, position: usize) -> Result<Entry, String> {
         let (OpFields { mut map, is_tuple }, prefix) = (fields, self.notation.prefix());
-        let mut value = map.remove("value").unwrap_or_default();
+        let value = map.remove("value");
+        let (has_value, mut value) = (value.is_some(), value.unwrap_or_default());
         let is_verbatim = map.remove("verbatim?") == Some(Value::Bool(true));
         if !is_verbatim {
             extend_short_reads(&mut value);
@@ -232,33 +249,34 @@ impl OpParser {
             other if process == Process::Nemesis => other.to_string(),
             other => return Err(format!("{prefix}f {other} is not a name")),
         };
-        let mut count = |name: &str| match map.remove(name).filter(|number| *number != -1) {
-            None | Some(Value::Null) => Ok(None),
-            Some(other) => match other.as_u64() {
-                Some(number) => Ok(Some(number)),
-                None => Err(format!("{prefix}{name} {other} is not a count")),
-            },
-        };
-        let (time, index) = (count("time")?, count("index")?);
+        let mut number = |name: &str| map.remove(name).filter(|number| !number.is_null() && *number != -1);
+        let time = number("time").map(|time| time_of(&time, prefix)).transpose()?;
+        let index = number("index")
+            .map(|index| index.as_u64().ok_or_else(|| format!("{prefix}index {index} is not a count")))
+            .transpose()?;
         let mut text =
             |name: &str| map.remove(name).filter(|value| !value.is_null()).map(|value| text_of(&value));
         let (key, error, node) = (text("key"), text("error"), text("node"));
         let is_final = map.remove("final?") == Some(Value::Bool(true));
         let value = merge_extra_fields(value, &f, &mut map);
-        for (name, _) in map {
-            if self.unknown_fields.len() < MAX_UNKNOWN_FIELDS || self.unknown_fields.contains_key(&name) {
-                *self.unknown_fields.entry(name).or_default() += 1;
-            }
-        }
+        self.unknown_fields.add(&map);
+        let unknown = Candidates::new(kind, map, has_value);
         let (has_time, time) = (time.is_some(), Time(time.unwrap_or(position as u64)));
         let op = Op { index: position as u64, time, kind, process, f, value, key, error, node };
-        Ok(Entry { op, index, has_time, line, process: field, is_tuple, is_final, is_verbatim })
+        Ok(Entry { op, index, has_time, line, process: field, is_tuple, is_final, is_verbatim, unknown })
     }
 
     fn unknown_type(&self, found: &str) -> String {
         let prefix = self.notation.prefix();
         format!("{prefix}type {found} is none of {prefix}invoke, {prefix}ok, {prefix}fail, {prefix}info")
     }
+}
+
+/// The time of an event. `prefix` is that of names in the file.
+pub(in crate::formats) fn time_of(time: &Value, prefix: &str) -> Result<u64, String> {
+    let wrong =
+        || format!("{prefix}time {time} is not a whole number of nanoseconds since the start of the test");
+    time.as_u64().ok_or_else(wrong)
 }
 
 /// A string without quotes, any other value as JSON.

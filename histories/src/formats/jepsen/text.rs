@@ -3,6 +3,7 @@
 
 use std::io::BufRead;
 
+use rashomon_core::json::LongNumbers;
 use rashomon_core::{HistoryError, Kind, Map, Value};
 
 use super::op::{OpFields, text_of};
@@ -74,27 +75,27 @@ fn logged_op(line: &str) -> Option<&str> {
     Some(rest.strip_prefix(':').or(rest.strip_prefix(" - ")).unwrap_or(rest)).filter(|rest| is_op(rest))
 }
 
-/// Reads all ops.
+/// Reads all ops of a text that is already decoded.
 pub(super) fn read(
     mut source: impl BufRead,
     format: Format,
     notes: &mut Vec<String>,
-) -> Result<Vec<Entry>, HistoryError> {
+) -> Result<(Vec<Entry>, LongNumbers), HistoryError> {
+    let mut numbers = LongNumbers::default();
     let (mut entries, mut skipped, mut is_final) = (Vec::<Entry>::new(), 0, false);
     let (mut text, mut number, mut has_more) = (Vec::new(), 0, true);
     while has_more {
         number += 1;
         text.clear();
         has_more = read_lines(&mut source, 0, number - 1, &mut text)?;
-        let line = String::from_utf8_lossy(&text);
-        let line = line.trim_start_matches('\u{feff}').trim();
+        let line = std::str::from_utf8(&text).expect("whole lines of a text are text").trim();
         let op = if format == Format::JepsenText {
             Some(line).filter(|line| is_op(line))
         } else {
             logged_op(line)
         };
         if let Some(op) = op {
-            entries.push(Entry { is_final, ..entry(op, format, number, entries.len())? });
+            entries.push(Entry { is_final, ..entry(op, format, number, entries.len(), &mut numbers)? });
         } else if !line.is_empty() {
             // An error is printed as it is, with its line breaks.
             if format == Format::JepsenText && entries.last().is_none_or(|last| last.op.error.is_none()) {
@@ -111,10 +112,16 @@ pub(super) fn read(
     if format == Format::PorcupineEtcd {
         notes.push("a cas that failed was read as one that found another value".to_owned());
     }
-    Ok(entries)
+    Ok((entries, numbers))
 }
 
-fn entry(text: &str, format: Format, line: usize, position: usize) -> Result<Entry, HistoryError> {
+fn entry(
+    text: &str,
+    format: Format,
+    line: usize,
+    position: usize,
+    numbers: &mut LongNumbers,
+) -> Result<Entry, HistoryError> {
     let mut reader = EdnReader::new(text, line);
     let (mut map, mut is_keyword, mut is_tuple) = (Map::new(), false, false);
     for name in ["process", "type", "f", "value"] {
@@ -126,6 +133,7 @@ fn entry(text: &str, format: Format, line: usize, position: usize) -> Result<Ent
             Err(_) if name == "value" && map["process"] == "nemesis" => Edn::Text(rest.trim().to_owned()),
             Err(error) => return Err(HistoryError::at(line, error.reason)),
         };
+        value.add_to(numbers).map_err(|reason| HistoryError::at(line, reason))?;
         is_keyword = matches!(value, Edn::Keyword(_));
         is_tuple = matches!(&value, Edn::Tagged(tag, _) if tag == TUPLE);
         map.insert(name.to_owned(), value.into_json());

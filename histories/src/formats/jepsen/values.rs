@@ -7,12 +7,13 @@ use rashomon_core::{Kind, Op, Phase, Process, Value};
 use super::Entry;
 use super::op::text_of;
 use crate::formats::Format;
+use crate::formats::verbs::needs_argument;
 
 /// The tag of Jepsen's pairs of a key and a value.
 pub(in crate::formats) const TUPLE: &str = "jepsen.independent/tuple";
 
 /// Whether the value of an op is a list of micro-ops, such as `[[:append 1 2] [:r 3 nil]]`.
-pub(super) fn is_transaction(value: &Value) -> bool {
+pub(in crate::formats) fn is_transaction(value: &Value) -> bool {
     let is_micro_op = |value: &Value| match value.as_array().map(Vec::as_slice) {
         Some([verb, _, _]) => verb.is_string(),
         Some([verb, ..]) => verb == "r" || verb == "poll",
@@ -107,7 +108,7 @@ fn split_keys(entries: &mut [&mut Entry]) -> bool {
         !entries.iter().any(|entry| entry.is_tuple || entry.is_verbatim) && has_untagged_pairs(entries);
     let mut open: BTreeMap<Process, Option<String>> = BTreeMap::new();
     let mut any = false;
-    for Entry { op, is_tuple, .. } in entries {
+    for Entry { op, is_tuple, is_verbatim, .. } in entries {
         let invoked = if op.kind == Kind::Invoke { None } else { open.remove(&op.process).flatten() };
         if let Value::Array(pair) = &mut op.value
             && let [key, value] = pair.as_mut_slice()
@@ -117,6 +118,9 @@ fn split_keys(entries: &mut [&mut Entry]) -> bool {
             // Some tools return a bare value for an op that was invoked with a pair.
             if op.kind == Kind::Invoke || *is_tuple || invoked.as_deref() == Some(&key) {
                 (op.key, op.value) = (Some(key), value.take());
+                if !*is_verbatim {
+                    extend_short_reads(&mut op.value);
+                }
                 any = true;
             }
         }
@@ -130,30 +134,36 @@ fn split_keys(entries: &mut [&mut Entry]) -> bool {
     any
 }
 
-/// Guesses whether values are `[key value]` pairs although they have no tag. They are if every read is
-/// invoked with `[key nil]`, or, without reads, if every cas is invoked with `[key [from to]]`.
+/// Guesses whether values are `[key value]` pairs although they have no tag. They are if all operations of
+/// some name [look like that](looks_like_pair). If there are reads, they alone decide.
 fn has_untagged_pairs(entries: &[&mut Entry]) -> bool {
-    let invoked = |f: &'static str| {
-        entries.iter().map(|entry| &entry.op).filter(move |op| op.kind == Kind::Invoke && op.f == f)
-    };
-    ["read", "cas"]
-        .into_iter()
-        .find(|f| invoked(f).next().is_some())
-        .is_some_and(|f| invoked(f).all(looks_like_pair))
+    let mut are_pairs: BTreeMap<&str, bool> = BTreeMap::new();
+    for op in entries.iter().map(|entry| &entry.op).filter(|op| shows_pair(op)) {
+        *are_pairs.entry(&op.f).or_insert(true) &= looks_like_pair(op);
+    }
+    are_pairs.get("read").copied().unwrap_or_else(|| are_pairs.into_values().any(|are_pairs| are_pairs))
 }
 
+/// Whether this is the event of its operation that shows a pair. The argument of `contains` may be anything.
+fn shows_pair(op: &Op) -> bool {
+    op.kind == if op.f == "contains" { Kind::Ok } else { Kind::Invoke }
+}
+
+/// Whether the value of an op makes sense only as a pair of a key and a value.
 fn looks_like_pair(op: &Op) -> bool {
-    match (op.f.as_str(), op.value.as_array().map(Vec::as_slice)) {
-        ("read", Some([_, value])) => value.is_null(),
-        ("cas", Some([key, value])) => (key.is_number() || key.is_string()) && value.is_array(),
-        _ => false,
+    let Some([key, value]) = op.value.as_array().map(Vec::as_slice) else { return false };
+    let is_name = key.is_number() || key.is_string();
+    match op.f.as_str() {
+        "cas" => is_name && value.is_array(),
+        "contains" => value.is_boolean(),
+        f => !needs_argument(f) && value.is_null() || is_name && is_transaction(value),
     }
 }
 
 /// Whether one of these conventions could change the value of the op when it is written and read again.
 pub(in crate::formats) fn is_ambiguous(op: &Op) -> bool {
     let mut micro_ops = op.value.as_array().into_iter().flatten().filter_map(Value::as_array);
-    op.kind == Kind::Invoke && op.key.is_none() && looks_like_pair(op)
+    shows_pair(op) && op.key.is_none() && looks_like_pair(op)
         || op.f == "echo" && op.value.get("echo").is_some()
         || micro_ops.any(|parts| is_short_read(parts))
 }

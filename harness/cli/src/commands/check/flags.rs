@@ -72,7 +72,7 @@ pub(crate) struct CheckArguments {
     /// The value before the first write, as JSON [default: that of the format; null in `jsonl`].
     #[arg(long, value_name = "VALUE")]
     pub(crate) initial: Option<String>,
-    /// What it means that a read answered null: the `value` null, or a `wildcard` for a value that was not
+    /// What it means that a read of a register answered null: the `value` null, or a `wildcard` for a value that was not
     /// recorded [default: `wildcard` in Jepsen's formats, `value` in all others].
     #[arg(long, value_name = "MEANING")]
     pub(crate) nil: Option<Nil>,
@@ -96,7 +96,7 @@ pub(crate) struct CheckArguments {
     pub(crate) format: Option<Format>,
     /// The longest time for checking one file and drawing its report; after it the verdict is `unknown`. When
     /// little time is left, the report shows only the operations around anomalies.
-    #[arg(long, value_name = "TIME", default_value = "60s", value_parser = humantime::parse_duration)]
+    #[arg(long, value_name = "TIME", default_value = "60s", value_parser = rashomon_plan::parse_time)]
     pub(crate) budget: Duration,
     /// The memory limit for checking, such as `512MB` or `4GB`; beyond it the verdict is `unknown`. A number
     /// without a unit means megabytes.

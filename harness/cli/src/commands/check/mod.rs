@@ -10,12 +10,13 @@ use std::path::Path;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
+use indicatif::ProgressBar;
 use rashomon_checkers::formats::{EventCounts, Format, Recording};
 use rashomon_checkers::isolation::Level;
 use rashomon_checkers::{
     Budget, Question, StreamedVerdict, assumptions, excerpt, isolation, suggest_initial,
 };
-use rashomon_core::{Cause, History, Validity, Verdict};
+use rashomon_core::{Cause, History, Origin, Time, Validity, Verdict};
 use rashomon_live::command::Task;
 use rashomon_results::{RunFolder, RunInfo, RunVerdict, Totals};
 use rashomon_run::custom;
@@ -154,6 +155,7 @@ fn question(arguments: &CheckArguments) -> Result<Question, String> {
         isolation: arguments.isolation,
         nil_reads_anything: arguments.nil.map(|nil| nil == Nil::Wildcard),
         by_search: arguments.by_search,
+        never_lags: false,
     })
 }
 
@@ -192,61 +194,103 @@ fn check(
     if arguments.system.is_some() {
         return Err(InputFailure::input("--system applies to a whole run, not to a history alone"));
     }
-    if arguments.model_command.is_some() {
-        return check_history(source, question, arguments, place);
-    }
-    let mut worst: Option<Checked> = None;
-    for question in origin::questions(source, question)? {
-        let checked = check_history(source, &question, arguments, place)?;
-        worst = worst.filter(|worst| worst.verdict.status >= checked.verdict.status).or(Some(checked));
-    }
-    Ok(worst.expect("there is at least one question"))
+    let bar = progress::spinner("{spinner} {wide_msg} {bytes} {elapsed}");
+    progress::describe(&bar, &format!("{place}{source}: reading"));
+    let started = Instant::now();
+    let worst = Content::open(source, &bar).and_then(|content| {
+        let input = Input { source, content, opening: started.elapsed(), place, bar: &bar };
+        let questions = match arguments.model_command {
+            Some(_) => vec![question.clone()],
+            None => origin::questions(source, &input.content, question)?,
+        };
+        let mut worst: Option<Checked> = None;
+        for question in questions {
+            let checked = check_history(&input, question, arguments)?;
+            worst = worst.filter(|worst| worst.verdict.status >= checked.verdict.status).or(Some(checked));
+        }
+        Ok(worst.expect("there is at least one question"))
+    });
+    bar.finish_and_clear();
+    worst
+}
+
+/// A history that was opened.
+struct Input<'a> {
+    source: &'a Source,
+    content: Content,
+    /// How long it took to open it.
+    opening: Duration,
+    /// Its position among several, for the progress line.
+    place: &'a str,
+    bar: &'a ProgressBar,
 }
 
 /// Reads a history, and checks it with one checker.
 fn check_history(
-    source: &Source,
-    question: &Question,
+    input: &Input<'_>,
+    question: Question,
     arguments: &CheckArguments,
-    place: &str,
 ) -> Result<Checked, InputFailure> {
-    let (question, note) = &with_test_options(question.clone(), source);
-    let bar = progress::spinner("{spinner} {wide_msg} {bytes} {elapsed}");
-    progress::describe(&bar, &format!("{place}{source}: reading"));
-    let started = Instant::now();
-    let mut checked = Content::open(source, &bar).and_then(|content| {
-        let opening = started.elapsed();
-        let timer = Timer::start(arguments.budget);
-        let has_report = arguments.report.is_some();
-        let large = timer.with_budget(arguments.budget_memory, |budget| {
-            if arguments.model_command.is_some() {
-                return Ok(None);
-            }
-            history::check_large(source, &content, arguments.format, question, has_report, budget, &bar)
-        })?;
-        // Only a history in memory can be sorted.
-        let needs_sorting = |streamed: &StreamedVerdict| match arguments.order {
-            Some(EventOrder::Lines) => false,
-            Some(EventOrder::Times) => streamed.counts.times_go_back || !streamed.counts.has_times,
-            None => streamed.counts.times_go_back && streamed.verdict.valid == Validity::Invalid,
-        };
-        if let Some((streamed, reading)) = large.filter(|(streamed, _)| !needs_sorting(streamed)) {
-            return Ok(checked_stream(arguments, &timer, streamed, opening, reading));
+    let Input { source, content, opening, place, bar } = input;
+    let (question, note) = with_test_options(question, source);
+    let timer = Timer::start(arguments.budget);
+    let has_report = arguments.report.is_some();
+    let large = timer.with_budget(arguments.budget_memory, |budget| {
+        if arguments.model_command.is_some() {
+            return Ok(None);
         }
-        let recording = history::read(&content, arguments.format, &bar)?;
-        let reading = started.elapsed();
-        drop(content);
-        progress::describe(&bar, &format!("{place}{source}: checking"));
-        checked_recording(arguments, question, recording, reading)
-    });
-    bar.finish_and_clear();
-    if let Ok(checked) = &mut checked {
-        let assumed = assumptions(checked.format, &checked.verdict.checkers[0], question);
-        checked.notes.extend(note.clone());
-        checked.notes.push(format!("read as {assumed}"));
-        checked.verdict.info = info(source, arguments).timed(checked.reading + checked.checking);
+        history::check_large(source, content, arguments.format, &question, has_report, budget, bar)
+    })?;
+    let large = large.and_then(|(streamed, reading)| Some((in_order(streamed, arguments)?, reading)));
+    let mut checked = if let Some((streamed, reading)) = large {
+        checked_stream(arguments, &timer, streamed, *opening, reading)
+    } else {
+        let recording = history::read(content, arguments.format, bar)?;
+        let reading = *opening + timer.started.elapsed();
+        progress::describe(bar, &format!("{place}{source}: checking"));
+        checked_recording(arguments, &question, recording, reading)?
+    };
+    let assumed = assumptions(checked.format, &checked.verdict.checkers[0], &question);
+    checked.notes.extend(note.into_iter().chain(unit_of_times(&checked.verdict.totals)));
+    checked.notes.push(format!("read as {assumed}"));
+    checked.verdict.info = info(source, arguments).timed(checked.reading + checked.checking);
+    Ok(checked)
+}
+
+/// The memory that an operation needs if its history is checked in two orders, in bytes.
+const BYTES_PER_SORTED_OP: u64 = 2000;
+
+/// The verdict on a large file, which was checked in the order of its lines. Returns `None` if the order of
+/// its times matters too, since only a history in memory can be sorted.
+fn in_order(mut streamed: StreamedVerdict, arguments: &CheckArguments) -> Option<StreamedVerdict> {
+    let StreamedVerdict { counts, verdict, .. } = &mut streamed;
+    let has_times = counts.has_times && !counts.lacks_times;
+    match arguments.order {
+        Some(EventOrder::Times) if counts.times_go_back || !has_times => return None,
+        None if counts.times_go_back && has_times && verdict.valid != Validity::Unknown => {
+            if counts.ops * BYTES_PER_SORTED_OP <= arguments.budget_memory as u64 {
+                return None;
+            }
+            let reason = format!(
+                "the history is {} in the order of its lines, but its times have another order, and sorting it \
+                 needs more than `--budget-memory`; choose with `--order lines` or `--order times`",
+                verdict.valid
+            );
+            *verdict = Verdict::unknown(&verdict.checker, reason);
+        }
+        _ => {}
     }
-    checked
+    Some(streamed)
+}
+
+/// A note if the times seem to count from 1970, since nearly all of the duration precedes the first result.
+fn unit_of_times(totals: &Totals) -> Option<String> {
+    let first = totals.first_ok?.since(Time::ZERO);
+    let rest = totals.duration.since(Time::ZERO).saturating_sub(first);
+    (first > Duration::from_secs(1) && first / 1000 > rest).then(|| {
+        let seconds = first.as_secs();
+        format!("times were read as nanoseconds since the start, so the first result came after {seconds} s")
+    })
 }
 
 fn checked_recording(
@@ -260,7 +304,9 @@ fn checked_recording(
         check_in_order(&mut recording, arguments, question, budget)
     })?;
     let checking = timer.started.elapsed();
-    let Recording { mut history, format, notes, has_times, .. } = recording;
+    let Recording { mut history, format, mut notes, left_out, has_times, .. } = recording;
+    // The other formats leave out the same of every file, and have a note on that.
+    notes.extend(left_out.iter().filter(|_| format.is_timed()).map(|what| format!("left out: {what}")));
     let totals = Totals::of(&history);
     let totals = if has_times { totals } else { totals.without_times() };
     let mut errors = rashomon_results::ErrorTally::default();
@@ -302,6 +348,7 @@ fn check_in_order(
         .map(|text| Task::of_flag("--model-command", text, Path::new("/proc/self/exe")));
     let model = model.transpose().map_err(InputFailure::input)?;
     let check = |recording: &Recording| match &model {
+        Some(_) if let Some(doubt) = &recording.doubt => Ok(Verdict::unknown("none", doubt)),
         Some(model) => Ok(custom::check_model(
             model,
             custom::ANSWER_TIMEOUT.min(arguments.budget),
@@ -323,7 +370,14 @@ fn check_in_order(
         && verdict.valid != Validity::Unknown
         && let Ok(Some(history)) = recording.in_time_order()
     {
-        let sorted = Recording { history, notes: Vec::new(), left_out: Vec::new(), ..*recording };
+        let sorted = Recording {
+            history,
+            notes: Vec::new(),
+            left_out: Vec::new(),
+            origin: Origin::default(),
+            doubt: None,
+            ..*recording
+        };
         let (by_lines, by_times) = (verdict.valid, check(&sorted)?.valid);
         let both = format!(
             "the history is {by_lines} in the order of its lines, and {by_times} in that of its times"
@@ -352,13 +406,7 @@ fn checked_stream(
     reading: Duration,
 ) -> Checked {
     let StreamedVerdict { verdict, format, counts, excerpt } = streamed;
-    let EventCounts { ops, ok, fail, last, first_ok, mut notes, has_times, times_go_back, errors, .. } =
-        counts;
-    if times_go_back && arguments.order.is_none() {
-        notes.push(
-            "lines and times disagree, and only the order of lines was checked: see `--order`".to_owned(),
-        );
-    }
+    let EventCounts { ops, ok, fail, last, first_ok, notes, has_times, errors, .. } = counts;
     let checking = timer.started.elapsed().saturating_sub(reading);
     let totals =
         Totals { ops, ok, fail, info: ops - ok - fail, duration: last, first_ok, ..Totals::default() };

@@ -4,10 +4,11 @@
 use std::path::Path;
 
 use rashomon_checkers::{Question, registry};
+use rashomon_core::Origin;
 use rashomon_results::RunFolder;
 use serde_json::Value;
 
-use crate::input::history::{InputFailure, Source};
+use crate::input::history::{Content, InputFailure, Source};
 
 /// The checkers that every workload has. They do not look at the results of operations.
 const STATISTICS: [&str; 2] = ["stats", "availability"];
@@ -21,17 +22,31 @@ pub(super) fn folder(source: &Source) -> Option<RunFolder> {
 
 /// Completes a question for each checker of the run that has recorded the history. Leaves it as it is if it
 /// names a checker, or if no run is known.
-pub(super) fn questions(source: &Source, question: &Question) -> Result<Vec<Question>, InputFailure> {
-    let Some(rules) = folder(source).as_ref().and_then(rules) else { return Ok(vec![question.clone()]) };
-    let isolation = question.isolation.or_else(|| rules["isolation"].as_str()?.parse().ok());
-    let question = Question { isolation, ..question.clone() };
-    if question.checker.is_some() {
+pub(super) fn questions(
+    source: &Source,
+    content: &Content,
+    question: &Question,
+) -> Result<Vec<Question>, InputFailure> {
+    let origin = Some(content.origin()?).filter(|origin| *origin != Origin::default());
+    let Origin { workload, checkers, isolation, never_lags } =
+        origin.or_else(|| origin_of_run(&folder(source)?)).unwrap_or_default();
+    let isolation = match (question.isolation, isolation) {
+        (None, Some(name)) => Some(name.parse().map_err(InputFailure::input)?),
+        (asked, _) => asked,
+    };
+    let question = Question { isolation, never_lags, ..question.clone() };
+    if question.checker.is_some() || workload.is_none() && checkers.is_none() {
         return Ok(vec![question]);
     }
-    let names = rules["checkers"].as_array().into_iter().flatten().filter_map(Value::as_str);
-    let questions: Vec<Question> = names
-        .filter(|name| !STATISTICS.contains(name) && registry::find(name).is_some())
-        .map(|name| Question { checker: Some(name.to_owned()), ..question.clone() })
+    let checkers = checkers.or_else(|| {
+        let workload = rashomon_plan::registry::workload(workload.as_ref()?)?;
+        Some(workload.checkers.iter().copied().map(str::to_owned).collect())
+    });
+    let questions: Vec<Question> = checkers
+        .into_iter()
+        .flatten()
+        .filter(|name| !STATISTICS.contains(&name.as_str()) && registry::find(name).is_some())
+        .map(|name| Question { checker: Some(name), ..question.clone() })
         .collect();
     if questions.is_empty() {
         return Err(InputFailure::input(
@@ -41,13 +56,11 @@ pub(super) fn questions(source: &Source, question: &Question) -> Result<Vec<Ques
     Ok(questions)
 }
 
-/// The `checkers` and the `isolation` of a run. A run that did not finish has only its plan.
-fn rules(folder: &RunFolder) -> Option<Value> {
-    if let Ok(Some(mut facts)) = folder.facts::<Value>() {
-        return facts.get_mut("rules").map(Value::take);
-    }
-    let plan = folder.plan().ok()??;
-    let workload = rashomon_plan::registry::workload(plan["workload"].as_str()?);
-    let checkers = workload.map(|workload| workload.checkers);
-    Some(serde_json::json!({"checkers": checkers, "isolation": plan["isolation"]}))
+/// The origin of a history whose header does not have it. A run that did not finish has only its plan.
+fn origin_of_run(folder: &RunFolder) -> Option<Origin> {
+    let rules = match folder.facts::<Value>() {
+        Ok(Some(mut facts)) => facts.get_mut("rules")?.take(),
+        _ => folder.plan().ok()??,
+    };
+    serde_json::from_value(rules).ok()
 }
