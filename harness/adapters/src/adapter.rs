@@ -36,6 +36,12 @@ pub trait Adapter: Debug + Send + Sync {
         None
     }
 
+    /// Whether the system file says how to get the result of this request type. A result of the wrong form may
+    /// then be a mistake in the file.
+    fn has_selectors(&self, kind: &str) -> bool {
+        self.describe(kind).is_some()
+    }
+
     /// Where requests go: a host and a port, or the base URL.
     fn address(&self) -> &Template;
 

@@ -2,6 +2,8 @@
 
 use rashomon_core::client::Attempt;
 
+use crate::ReplyLimit;
+
 /// Why a client configuration cannot be used.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum AdapterError {
@@ -33,13 +35,22 @@ impl MissingSecret {
     }
 }
 
-/// A stream broke or carried an invalid reply, so the outcome of the request is unknown.
+/// Why no reply could be read from a stream, so that the outcome of the request is unknown.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("{0}")]
-pub struct StreamError(pub(crate) String);
+pub enum StreamError {
+    /// The stream broke, or carried an invalid reply.
+    #[error("{0}")]
+    Broken(String),
+    /// The reply exceeds a limit of the harness.
+    #[error(transparent)]
+    BeyondLimit(#[from] ReplyLimit),
+}
 
 impl From<StreamError> for Attempt {
     fn from(error: StreamError) -> Attempt {
-        error.0.into()
+        match error {
+            StreamError::Broken(reason) => reason.into(),
+            StreamError::BeyondLimit(limit) => limit.into(),
+        }
     }
 }

@@ -8,7 +8,8 @@ use tokio::net::TcpStream;
 
 use crate::beginning;
 use crate::error::StreamError;
-use crate::server::{Connection, Endpoint, MAX_REPLY, Protocol, Server};
+use crate::limits::{MAX_REPLY, ReplyLimit};
+use crate::server::{Connection, Endpoint, Protocol, Server};
 use crate::stream::{self, CHUNK};
 
 /// The endpoint of a node that listens at this address.
@@ -60,7 +61,7 @@ pub fn number(request: &Body) -> u64 {
 pub async fn send(mut writer: impl AsyncWrite + Unpin, request: &Body) -> Result<(), StreamError> {
     let mut line = serde_json::to_vec(request).expect("a JSON object can be written as JSON");
     line.push(b'\n');
-    stream::send(&mut writer, &line).await.map_err(StreamError)
+    stream::send(&mut writer, &line).await.map_err(StreamError::Broken)
 }
 
 /// Reads until the reply to a request has arrived. An error says why the outcome is unknown.
@@ -71,7 +72,7 @@ pub async fn receive(
 ) -> Result<Attempt, StreamError> {
     loop {
         input.0.reserve(CHUNK);
-        stream::read_more(&mut reader, &mut input.0).await.map_err(StreamError)?;
+        stream::read_more(&mut reader, &mut input.0).await.map_err(StreamError::Broken)?;
         if let Some(attempt) = input.reply(msg_id)? {
             return Ok(attempt);
         }
@@ -91,15 +92,18 @@ impl Input {
                 Reply::Expected(attempt) => return Ok(Some(attempt)),
                 Reply::Late => {}
                 Reply::Invalid(reason) => {
-                    return Err(StreamError(format!(
-                        "unparsable reply: {reason}: {}",
-                        beginning(&line[..end])
-                    )));
+                    let broken = || {
+                        StreamError::Broken(format!(
+                            "unparsable reply: {reason}: {}",
+                            beginning(&line[..end])
+                        ))
+                    };
+                    return Err(ReplyLimit::of_json(&line).map_or_else(broken, StreamError::BeyondLimit));
                 }
             }
         }
         if self.0.len() > MAX_REPLY {
-            return Err(StreamError(format!("a reply longer than {MAX_REPLY} bytes")));
+            return Err(ReplyLimit::Size.into());
         }
         Ok(None)
     }
@@ -156,7 +160,6 @@ mod tests {
             br#"{"type":"read_ok","in_reply_to":8}"#,
             br#"{"type":"read_ok","in_reply_to":"7"}"#,
             br#"{"value":3,"in_reply_to":7}"#,
-            br#"{"type":"error","in_reply_to":7}"#,
         ] {
             assert!(matches!(parse(line, 7), Reply::Invalid(_)));
         }

@@ -76,6 +76,13 @@ impl RequestType {
         }
     }
 
+    /// Whether this is a write without a precondition, which a working program carries out.
+    pub(crate) fn is_unconditional_write(&self) -> bool {
+        const REPLIES: [&str; 7] =
+            ["write_ok", "add_ok", "put_ok", "create_ok", "enqueue_ok", "send_ok", "txn_ok"];
+        !self.is_open && REPLIES.contains(&self.reply.as_str())
+    }
+
     /// The fields that a template may name.
     pub(crate) fn placeholders(&self) -> Vec<&str> {
         self.fields.iter().map(String::as_str).chain(COMMON).collect()

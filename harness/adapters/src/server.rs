@@ -16,12 +16,10 @@ use tokio::time::{Instant, timeout_at};
 use crate::address::Address;
 use crate::timeout::{TimeLeft, within};
 
-/// Maximum number of idle connections per node.
+/// Maximum number of idle connections per node that belong to no client.
 const MAX_IDLE: usize = 64;
 /// How long to wait after a reply to see whether the server closes the connection.
 const CLOSE_DELAY: Duration = Duration::from_millis(100);
-/// Maximum reply size in bytes.
-pub(crate) const MAX_REPLY: usize = 4 * 1024 * 1024;
 
 /// Creates a socket in the network of the clients.
 pub type NewSocket<'a> = &'a (dyn Fn() -> io::Result<TcpSocket> + Sync);
@@ -229,7 +227,9 @@ impl<P: Protocol> Server<P> {
         let mut idle = self.idle();
         let is_current = generation == idle.generation;
         let is_reusable = connection.is_reusable() && idle.keep_alive != KeepAlive::Unsupported;
-        if is_current && is_reusable && idle.connections.len() < MAX_IDLE {
+        // Closing the connection of a client would release its locks.
+        let shared = idle.connections.iter().filter(|(_, owner, _)| owner.is_none());
+        if is_current && is_reusable && (owner.is_some() || shared.count() < MAX_IDLE) {
             idle.connections.push((connection, owner, Instant::now()));
         }
     }

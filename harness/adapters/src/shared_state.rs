@@ -5,7 +5,11 @@ use std::net::{Ipv4Addr, SocketAddrV4};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
+use rashomon_core::client::Attempt;
+use rashomon_core::rpc::{ErrorCode, RpcError};
+
 use crate::http::UsualPages;
+use crate::requests::RequestType;
 use crate::zookeeper::Sessions;
 
 /// Minimum number and duration of consecutive rejections that indicate a mistake in the system file. A
@@ -24,6 +28,19 @@ pub struct SharedState {
     pub(crate) sessions: Arc<Sessions>,
     hosts: Arc<Mutex<Hosts>>,
     pages: Arc<Mutex<UsualPages>>,
+    seen: Arc<Mutex<BTreeSet<Seen>>>,
+}
+
+/// Something that a reply has shown, and that decides what later replies mean. The first field names the type
+/// of request.
+#[derive(Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum Seen {
+    /// A reply has matched `expect`.
+    Expected(String),
+    /// An HTTP reply with this status, which was no refusal, has had a body.
+    Body(String, u16),
+    /// An `UPDATE` has found a row for this key.
+    Row(String, String),
 }
 
 /// The host names and ports of the tested system. Redirects are followed only to these.
@@ -78,6 +95,33 @@ impl SharedState {
             return hosts.by_published_port.get(&port).copied().or((port == sender.port()).then_some(sender));
         }
         hosts.by_name.get(host).map(|ip| SocketAddrV4::new(*ip, port))
+    }
+
+    /// Records the fact if the current reply shows it. Returns whether this or an earlier reply has shown it.
+    pub(crate) fn has_seen(&self, fact: Seen, is_shown: bool) -> bool {
+        let mut seen = self.seen.lock().unwrap_or_else(PoisonError::into_inner);
+        if !is_shown {
+            return seen.contains(&fact);
+        }
+        seen.insert(fact);
+        true
+    }
+
+    /// Takes the `difference` between a reply and `expect`, and returns the result of the attempt if there is
+    /// one.
+    ///
+    /// A difference means that the request had no effect. But if no write has ever matched, `expect` may be
+    /// wrong, and so the outcome is unknown. For a request with a precondition, that would hide a program that
+    /// always refuses it.
+    pub(crate) fn mismatch(&self, request: &RequestType, difference: Option<String>) -> Option<Attempt> {
+        let is_certain = !request.is_unconditional_write()
+            || self.has_seen(Seen::Expected(request.reply.clone()), difference.is_none());
+        let text = difference?;
+        Some(if is_certain {
+            Attempt::Error(RpcError::new(ErrorCode::PreconditionFailed, text))
+        } else {
+            format!("no reply has matched `expect` so far: {text}").into()
+        })
     }
 
     /// Records that a request of this type has succeeded, so the system file describes it correctly.

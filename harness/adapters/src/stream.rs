@@ -1,7 +1,10 @@
 //! Sends and receives bytes. An error says why the outcome of a request is unknown.
 
 use bytes::BufMut;
+use rashomon_core::client::Attempt;
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
+
+use crate::ReplyLimit;
 
 /// Buffer size of each read, in bytes.
 pub(crate) const CHUNK: usize = 4 * 1024;
@@ -27,6 +30,7 @@ pub(crate) async fn read_more(
 pub(crate) enum Unparsed {
     Incomplete,
     Invalid(String),
+    BeyondLimit(ReplyLimit),
 }
 
 /// Reads until `input` begins with a message of at most `limit` bytes, and consumes the message.
@@ -35,7 +39,7 @@ pub(crate) async fn receive<T>(
     input: &mut Vec<u8>,
     limit: usize,
     parse: impl Fn(&mut &[u8]) -> Result<T, Unparsed>,
-) -> Result<T, String> {
+) -> Result<T, Attempt> {
     loop {
         let mut rest = input.as_slice();
         match parse(&mut rest) {
@@ -44,8 +48,9 @@ pub(crate) async fn receive<T>(
                 return Ok(message);
             }
             Err(Unparsed::Incomplete) if input.len() <= limit => {}
-            Err(Unparsed::Incomplete) => return Err(format!("a reply longer than {limit} bytes")),
-            Err(Unparsed::Invalid(reason)) => return Err(reason),
+            Err(Unparsed::Incomplete) => return Err(ReplyLimit::Size.into()),
+            Err(Unparsed::BeyondLimit(limit)) => return Err(limit.into()),
+            Err(Unparsed::Invalid(reason)) => return Err(reason.into()),
         }
         input.reserve(CHUNK);
         read_more(&mut reader, input).await?;

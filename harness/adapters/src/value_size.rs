@@ -8,7 +8,7 @@ use rashomon_core::rpc::Body;
 use rashomon_core::{Seed, Value};
 
 use crate::fields::{Field, ProgramError};
-use crate::server::MAX_REPLY;
+use crate::limits::MAX_REPLY;
 
 /// Maximum size of a value in bytes.
 const MAX_SIZE: usize = 1 << 20;

@@ -14,7 +14,7 @@ use std::time::Duration;
 use std::{io, mem};
 
 use rashomon_adapters::json_lines::{self, Input};
-use rashomon_adapters::{SharedState, TimeLeft, within};
+use rashomon_adapters::{SharedState, StreamError, TimeLeft, within};
 use rashomon_core::client::Attempt;
 use rashomon_core::rpc::{Body, ErrorCode, Meaning, RpcError};
 use rashomon_core::{Time, Value};
@@ -220,7 +220,11 @@ impl CommandClient {
                 }
                 attempt.or_missing_key(request)
             }
-            Some(Err(reason)) => self.end(process, &reason.to_string()),
+            Some(Err(StreamError::Broken(reason))) => self.end(process, &reason),
+            Some(Err(StreamError::BeyondLimit(limit))) => {
+                self.end(process, &limit.to_string());
+                limit.into()
+            }
             None => {
                 // Keep the process: it may be waiting for a paused node.
                 let late = &mut self.processes().late;

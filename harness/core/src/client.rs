@@ -15,6 +15,8 @@
 //! - An indeterminate read is `fail`, because it has no effect.
 //! - A complete reply that claims success and has impossible content is *malformed*. It ends the op, and is a
 //!   violation.
+//! - A reply that the harness cannot use, because of its own limits or of the system file, ends the op as
+//!   `info`. It says nothing about the system.
 //!
 //! [`Attempts`] implements these rules as a state machine without sockets or clocks.
 
@@ -126,6 +128,10 @@ pub enum ReasonKind {
     Declined,
     /// A node does not understand the request: it is malformed or not supported.
     Rejected,
+    /// The reply exceeds a limit of the harness. The run ends, since further replies may do so too.
+    BeyondLimit,
+    /// The reply shows a mistake in the system file, which ends the run.
+    WrongFile,
 }
 
 impl ReasonKind {
@@ -144,6 +150,8 @@ impl ReasonKind {
             ReasonKind::Aborted => "were aborted",
             ReasonKind::Declined => "were declined",
             ReasonKind::Rejected => "were not understood",
+            ReasonKind::BeyondLimit => "got a reply beyond the limits of the harness",
+            ReasonKind::WrongFile => "got a reply that does not fit the system file",
         }
     }
 }
@@ -336,6 +344,10 @@ impl Attempts {
         }
         self.count += 1;
         let node = self.trying.take().expect("an attempt is in progress");
+        if let Some(kind @ (ReasonKind::BeyondLimit | ReasonKind::WrongFile)) = kind {
+            self.finished = Some(Outcome::Info(Reason { kind, text: format!("{node}: {attempt}") }));
+            return;
+        }
         let may_go_on = match std::mem::replace(&mut self.fallback, Fallback::Always) {
             Fallback::Never => false,
             Fallback::Redirect => {
@@ -545,6 +557,15 @@ mod tests {
     fn another_node_cannot_hide_a_malformed_reply() {
         let ends = vec![Attempt::Malformed("garbage".into()), Attempt::Reply(Body::new())];
         assert_eq!(outcome(op(true, true), ends), Outcome::Malformed(NodeId(1), "garbage".into()));
+    }
+
+    #[test]
+    fn a_reply_that_the_harness_cannot_use_ends_the_op() {
+        for kind in [ReasonKind::BeyondLimit, ReasonKind::WrongFile] {
+            let unusable = Attempt::Indeterminate("why".into()).classified(kind);
+            let ends = vec![lost(), unusable, Attempt::Reply(Body::new())];
+            assert_eq!(outcome(op(true, true), ends), Outcome::Info(Reason { kind, text: "n2: why".into() }));
+        }
     }
 
     #[test]

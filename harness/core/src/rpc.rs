@@ -189,6 +189,21 @@ impl RpcError {
         RpcError::unavailable("this node's role does not serve the request", None)
     }
 
+    /// Reads an error reply. As in Maelstrom, no field is required, and each may have any type. Without a
+    /// usable `code`, the outcome is unknown: Maelstrom's library for Go leaves out the code 0 of a timeout.
+    fn of_body(body: &Body) -> RpcError {
+        let field = |name: &str| body.get(name).unwrap_or(&Value::Null);
+        let code = u32::deserialize(field("code")).ok();
+        let text = match field("text") {
+            _ if code.is_none() && !field("code").is_null() => summary(body),
+            Value::String(text) => text.clone(),
+            Value::Null => String::new(),
+            other => other.to_string(),
+        };
+        let hint = crate::NodeId::deserialize(field("hint")).ok();
+        RpcError { code: code.map_or(ErrorCode::Timeout, ErrorCode::from), text, hint }
+    }
+
     /// The reply as JSON, without `in_reply_to`.
     pub fn to_body(&self) -> Body {
         let mut body = Body::new();
@@ -206,20 +221,9 @@ impl RpcError {
 ///
 /// Returns an error if it is neither. The outcome of the request is then unknown.
 pub fn parse_reply(body: Body) -> Result<Result<Body, RpcError>, ParseError> {
-    #[derive(Deserialize)]
-    struct Error {
-        code: u32,
-        #[serde(default)]
-        text: String,
-        #[serde(default)]
-        hint: Option<crate::NodeId>,
-    }
     match body.get("type").and_then(Value::as_str) {
         None => Err(ParseError("a reply without a `type`".to_owned())),
-        Some("error") => {
-            let error: Error = serde_json::from_value(Value::Object(body))?;
-            Ok(Err(RpcError { code: error.code.into(), text: error.text, hint: error.hint }))
-        }
+        Some("error") => Ok(Err(RpcError::of_body(&body))),
         Some(_) => Ok(Ok(body)),
     }
 }
@@ -294,11 +298,27 @@ mod tests {
     }
 
     #[test]
-    fn an_invalid_reply_is_an_error() {
+    fn a_reply_needs_a_type() {
         assert!(parse_reply(Body::new()).is_err());
-        let mut body = Body::new();
-        body.insert("type".into(), "error".into());
-        assert!(parse_reply(body).is_err());
+    }
+
+    #[test]
+    fn an_error_may_lack_its_fields_or_have_others() {
+        let error = |mut body: Value| {
+            body["type"] = "error".into();
+            parse_reply(body.as_object().unwrap().clone()).unwrap().unwrap_err()
+        };
+        assert_eq!(error(json!({"text": "timed out"})), RpcError::new(ErrorCode::Timeout, "timed out"));
+        assert_eq!(error(json!({"code": 11, "text": null})), RpcError::unavailable("", None));
+        assert_eq!(
+            error(json!({"code": 11, "text": [1], "hint": "later"})),
+            RpcError::unavailable("[1]", None)
+        );
+        for code in [json!("11"), json!(-1), json!(4_294_967_307_u64)] {
+            let error = error(json!({"code": code}));
+            assert_eq!(error.code.meaning(), Meaning::Indeterminate);
+            assert!(error.text.contains(code.to_string().trim_matches('"')), "{error}");
+        }
     }
 
     #[derive(Debug, PartialEq, Deserialize)]

@@ -113,9 +113,12 @@ pub trait ExternalProgram: Any + Debug + Send + Sync {
     /// The encoding of `value-size`, if it applies to this workload.
     fn value_codec(&self, workload: &str) -> Option<&dyn ValueCodec>;
 
-    /// Describes a type of request in the terms of the program's own protocol, for messages. `None` unless
-    /// the system file has selectors that extract values from the reply.
+    /// Describes a type of request in the terms of the program's own protocol, for messages. `None` if the
+    /// protocol has no names for requests.
     fn describe(&self, kind: &str) -> Option<String>;
+
+    /// Whether the system file says how to get the result of this type of request.
+    fn has_selectors(&self, kind: &str) -> bool;
 
     /// Describes a type of request as it is sent to this host and port.
     fn describe_at(&self, kind: &str, host: &str, port: &str) -> String;

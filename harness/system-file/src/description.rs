@@ -57,6 +57,11 @@ impl Program {
         adapter.describe(kind)
     }
 
+    /// Whether the file says how to get the result of this request type.
+    pub fn has_selectors(&self, kind: &str) -> bool {
+        matches!(&self.client, rashomon_adapters::ClientProtocol::Adapter(adapter) if adapter.has_selectors(kind))
+    }
+
     /// Whether a request starts a job that finishes later.
     pub fn has_jobs(&self) -> bool {
         matches!(&self.client, rashomon_adapters::ClientProtocol::Adapter(adapter) if adapter.has_jobs())

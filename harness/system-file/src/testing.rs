@@ -53,11 +53,25 @@ pub fn parse(text: &str) -> Result<Program, ProgramError> {
     select(text, &Selection::default())
 }
 
+/// Like [`parse`], for a file that may also define these requests.
+pub fn parse_with_requests(text: &str, requests: &[RequestExample<'_>]) -> Result<Program, ProgramError> {
+    let more = WorkloadRequests { name: "more", needs_settle: None, requests };
+    select_among(text, &Selection::default(), &[KNOWN, &[more]].concat())
+}
+
 /// Like [`parse`], with a variant or other settings.
 pub fn select(text: &str, selection: &Selection) -> Result<Program, ProgramError> {
+    select_among(text, selection, KNOWN)
+}
+
+fn select_among(
+    text: &str,
+    selection: &Selection,
+    known: &[WorkloadRequests<'_>],
+) -> Result<Program, ProgramError> {
     let files = [("kv.toml", text), ("base.toml", KV), ("broken.j2", "fine\n{{ prot }}")];
     let folder = Folder::Embedded(files.map(|(name, text)| (name.to_owned(), text.to_owned())).to_vec());
-    let program = Program::parse(&folder, "kv.toml", selection, KNOWN, no_images)?;
+    let program = Program::parse(&folder, "kv.toml", selection, known, no_images)?;
     program.installed()?;
     Ok(program)
 }

@@ -1,4 +1,5 @@
-//! Authentication with etcd. Each connection has its own token, and is closed if the token is rejected.
+//! Authentication with etcd. Each connection has its own token. If that is rejected, the next attempt logs in
+//! again.
 
 use rashomon_core::client::Attempt;
 use serde_json::json;

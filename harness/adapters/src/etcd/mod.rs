@@ -54,6 +54,9 @@ const TRIES: usize = 10;
 /// which is sent at most every 100 ms.
 const QUIET: Duration = Duration::from_millis(150);
 
+/// The error for a token that is older than the last change of users or roles.
+const OLD_TOKEN: &str = "revision of auth store is old";
+
 /// One node of etcd.
 #[derive(Debug)]
 pub(crate) struct Etcd {
@@ -73,7 +76,7 @@ impl Protocol for Etcd {
 
     async fn exchange(&self, connection: &mut HttpConnection, request: &Body) -> Result<Attempt, Attempt> {
         match (Session { etcd: self, connection }).perform(request).await {
-            Err(attempt @ Attempt::Indeterminate(_)) => Err(attempt),
+            Err(attempt @ (Attempt::Indeterminate(_) | Attempt::Classified(..))) => Err(attempt),
             Ok(attempt) | Err(attempt) => Ok(attempt),
         }
     }
@@ -231,12 +234,10 @@ impl Session<'_> {
         let revision = if is_strict { first } else { first.saturating_sub(1) };
         match self.call("kv/compaction", &json!({ "revision": revision.to_string() })).await {
             // Another request may have compacted this revision already.
-            Err(Attempt::Indeterminate(text)) if !text.contains("revision has been compacted") => {
-                Err(Attempt::Indeterminate(text))
-            }
-            Err(error @ (Attempt::Error(_) | Attempt::Refused | Attempt::Malformed(_))) => Err(error),
-            _ => Ok(success("compact_ok", [])),
+            Err(Attempt::Indeterminate(text)) if text.contains("revision has been compacted") => {}
+            other => drop(other?),
         }
+        Ok(success("compact_ok", []))
     }
 
     /// Executes an operation if a comparison holds.
@@ -282,7 +283,11 @@ impl Session<'_> {
     async fn call(&mut self, method: &str, body: &Value) -> Result<Value, Attempt> {
         let message = self.message(method, body);
         let (status, body) = self.connection.exchange(message).await?;
-        classify(status, &body)
+        let reply = classify(status, &body);
+        if matches!(&reply, Err(Attempt::Error(error)) if error.text.contains(OLD_TOKEN)) {
+            self.connection.token = None;
+        }
+        reply
     }
 
     fn message(&self, method: &str, body: &impl ToString) -> Request<String> {
@@ -300,13 +305,12 @@ impl Session<'_> {
 
 /// Classifies a reply. Only these errors are definite failures:
 ///
-/// - Code 3: the request is invalid, and no member has seen it.
-/// - Code 8 with this text: the member has too many requests, and did not accept it. Another error with code
-///   8 says that the database is full. The write that fills it up fails with that error, although it took
-///   effect.
+/// - Code 3: the request is invalid, or its token is too old. No member executes it.
+/// - "Too many requests": the member did not accept it. The API defines code 8 for this error, but servers
+///   send it with code 2.
 ///
 /// After any other error, such as 2 and 14 for timeouts and a change of the leader, the request may still be
-/// executed.
+/// executed. That includes code 8 for a full database: the write that fills it up took effect.
 fn classify(status: StatusCode, body: &[u8]) -> Result<Value, Attempt> {
     let Ok(reply) = serde_json::from_slice::<Value>(body) else {
         let text = format!("unparsable reply: status {status}: {}", beginning(body));
@@ -317,8 +321,11 @@ fn classify(status: StatusCode, body: &[u8]) -> Result<Value, Attempt> {
     }
     let text = format!("status {}: {}", status.as_u16(), beginning(body));
     Err(match reply["code"].as_u64() {
+        Some(3) if text.contains(OLD_TOKEN) => Attempt::Error(RpcError::unavailable(text, None)),
         Some(3) => Attempt::Error(RpcError::new(ErrorCode::MalformedRequest, text)),
-        Some(8) if text.contains("too many requests") => Attempt::Error(RpcError::unavailable(text, None)),
+        Some(2 | 8) if text.contains("etcdserver: too many requests") => {
+            Attempt::Error(RpcError::unavailable(text, None))
+        }
         _ => Attempt::Indeterminate(text),
     })
 }
@@ -440,6 +447,7 @@ mod tests {
             (200, "", "info"),
             (400, r#"{"error":"etcdserver: duplicate key given in txn request","code":3}"#, "fail"),
             (429, r#"{"error":"etcdserver: too many requests","code":8}"#, "fail"),
+            (500, r#"{"error":"etcdserver: too many requests","code":2}"#, "fail"),
             (429, r#"{"error":"etcdserver: mvcc: database space exceeded","code":8}"#, "info"),
             (500, r#"{"error":"context deadline exceeded","code":2}"#, "info"),
             (503, r#"{"error":"etcdserver: leader changed","code":14}"#, "info"),

@@ -24,10 +24,21 @@ impl Conditions {
         Ok(Conditions { entries: table.entries(key)?.iter().map(entry).collect::<Result<_, _>>()?, place })
     }
 
+    pub(super) fn is_empty(&self) -> bool {
+        self.entries.is_empty()
+    }
+
+    /// Whether a string for the whole body begins with this text.
+    pub(super) fn begin_with(&self, text: &[u8]) -> bool {
+        let whole = self.entries.iter().filter(|(selector, _)| selector.is_whole_body());
+        let mut patterns = whole.filter_map(|(_, expected)| expected.as_str());
+        !text.is_empty() && patterns.any(|pattern| pattern.as_bytes().starts_with(text))
+    }
+
     /// Whether a body meets a condition. A string for the whole body is also compared with its text, which
     /// need not be JSON.
     pub(super) fn match_body(&self, body: &[u8]) -> bool {
-        if self.entries.is_empty() {
+        if self.is_empty() {
             return false;
         }
         let document = rashomon_core::json::parse(body).ok();
@@ -63,14 +74,14 @@ pub(super) struct ErrorRules {
     /// Whether to recognise the common error formats: see [`error_field`].
     has_standard_forms: bool,
     /// The key `error-if`.
-    conditions: Conditions,
+    pub(super) conditions: Conditions,
 }
 
 impl ErrorRules {
     pub(super) fn read(table: &mut Table) -> Result<ErrorRules, ProgramError> {
         let has_key = table.has("error-if");
         let conditions = Conditions::read(table, "error-if")?;
-        Ok(ErrorRules { has_standard_forms: !has_key || !conditions.entries.is_empty(), conditions })
+        Ok(ErrorRules { has_standard_forms: !has_key || !conditions.is_empty(), conditions })
     }
 
     /// Whether a body reports an error. A field that the request reads with one of its `selectors` counts as

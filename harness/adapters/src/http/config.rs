@@ -156,6 +156,11 @@ impl HttpClient {
         })
     }
 
+    /// Those of `fail-if` and `error-if` that the file has. With them, a body can turn a success into a failure.
+    pub(super) fn refusals(&self) -> impl Iterator<Item = &Conditions> {
+        [&self.fail_if, &self.errors.conditions].into_iter().filter(|conditions| !conditions.is_empty())
+    }
+
     /// Removes the prefix and suffix that a request has added to a number: `"item 7"` becomes 7.
     pub(super) fn without_affixes(&self, value: Value) -> Value {
         let number = |(before, after): &(String, String)| {

@@ -114,13 +114,7 @@ impl Session {
     }
 
     /// Takes the credentials from the reply to a login at `path`.
-    pub(super) fn begin(
-        &self,
-        login: &HttpRequest,
-        path: &str,
-        reply: &HttpReply<'_>,
-        headers: &HeaderMap,
-    ) -> Result<(), String> {
+    pub(super) fn begin(&self, login: &HttpRequest, path: &str, reply: &HttpReply<'_>) -> Result<(), String> {
         // A login form answers a successful login with a redirect.
         if !reply.status.is_success() && ![302, 303].contains(&reply.status.as_u16()) {
             return Err(reply.to_string());
@@ -131,7 +125,7 @@ impl Session {
         let masked = without_strings(&document).to_string();
         let reply = HttpReply { body: masked.as_bytes(), ..*reply };
         reply.mismatch(&login.expect, &document).map_err(|error| error.to_string())?.map_or(Ok(()), Err)?;
-        let mut new = Credentials::new(self.credentials().number + 1, path, headers);
+        let mut new = Credentials::new(self.credentials().number + 1, path, reply.headers);
         if let Some(selector) = login.fields.get("token") {
             let token =
                 selector.one(&document).filter(|token| token.is_number() || token.is_string() && token != "");

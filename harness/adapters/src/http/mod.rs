@@ -1,10 +1,12 @@
 //! Programs that speak HTTP/1.1.
 
 mod body;
+mod coding;
 mod config;
 mod cookies;
 mod login;
 mod pages;
+mod partial;
 mod reply;
 mod selector;
 mod status;
@@ -21,7 +23,7 @@ use std::time::Duration;
 
 use hyper::body::{Body as _, Incoming};
 use hyper::client::conn::http1::{self, SendRequest};
-use hyper::header::{CONTENT_TYPE, HOST, TRANSFER_ENCODING};
+use hyper::header::{CONTENT_LENGTH, CONTENT_TYPE, HOST, TRANSFER_ENCODING};
 use hyper::{HeaderMap, Request, StatusCode};
 use rashomon_core::Value;
 use rashomon_core::client::{Attempt, ReasonKind};
@@ -29,8 +31,9 @@ use rashomon_core::rpc::{Body, ErrorCode, RpcError};
 use tokio::net::TcpStream;
 use tokio::time::{Instant, timeout_at};
 
+use crate::limits::{MAX_REPLY, ReplyLimit};
 use crate::reply::success;
-use crate::server::{Connection, KeepAlive, MAX_REPLY, Protocol};
+use crate::server::{Connection, KeepAlive, Protocol};
 use crate::template::escaped;
 use crate::{SharedState, Tls};
 pub(crate) use config::HttpClient;
@@ -136,16 +139,18 @@ impl Protocol for Http {
         let line = format!("{} {uri}", message.method());
         let page = is_page.then(|| redirect.unwrap_or_else(|| Redirect::start(self.address, &message)));
         let (status, body) = connection.exchange(message).await?;
-        let reply = HttpReply { request: &line, status, body: &body, is_framed: connection.is_framed };
+        let HttpConnection { headers, is_framed, .. } = &*connection;
+        let body = coding::decoded(headers, body, *is_framed)?;
+        let reply = HttpReply { request: &line, status, headers, body: &body, is_framed: *is_framed };
         if let Some(page) = &page
             && let status = reply.effective_status(expressed, &self.client)
-            && let Some(attempt) = self.page(kind, page, &reply, status, &connection.headers)
+            && let Some(attempt) = self.page(kind, page, &reply, status)
         {
             return Ok(attempt);
         }
         let result = match (&self.session, &sent) {
             (Some(session), None) => {
-                let begun = session.begin(expressed, uri.path(), &reply, &connection.headers);
+                let begun = session.begin(expressed, uri.path(), &reply);
                 begun.map(|()| success("login_ok", [])).map_err(Attempt::from)
             }
             // Many servers answer 404 for a private record if the login has expired. So this reply does not
@@ -153,14 +158,14 @@ impl Protocol for Http {
             (Some(session), Some(sent))
                 if status == StatusCode::NOT_FOUND && expressed.is_fetch() && !is_fresh =>
             {
-                session.observe(sent, uri.path(), StatusCode::UNAUTHORIZED, &connection.headers);
+                session.observe(sent, uri.path(), StatusCode::UNAUTHORIZED, headers);
                 return Err(reply.to_string().into());
             }
             (Some(session), Some(sent)) => {
-                session.observe(sent, uri.path(), status, &connection.headers);
-                reply.classify(expressed, &self.client)
+                session.observe(sent, uri.path(), status, headers);
+                reply.classify(expressed, &self.client, &self.shared)
             }
-            (None, _) => reply.classify(expressed, &self.client),
+            (None, _) => reply.classify(expressed, &self.client, &self.shared),
         };
         self.record_acceptance(kind, expressed, &reply, &result);
         let kind = match status.as_u16() {
@@ -224,7 +229,11 @@ impl Http {
             self.prefix,
             expressed.path.url_of_request(request)
         ));
-        for (name, value) in [(HOST, Some(self.host.as_str())), (CONTENT_TYPE, content_type)] {
+        // hyper sends no length for an empty body, but some servers require one (RFC 9110, section 8.6).
+        let length = (body.is_empty() && !["GET", "DELETE"].contains(&expressed.method)).then_some("0");
+        for (name, value) in
+            [(HOST, Some(self.host.as_str())), (CONTENT_TYPE, content_type), (CONTENT_LENGTH, length)]
+        {
             if let Some(value) = value.filter(|_| expressed.headers.iter().all(|(own, _)| *own != name)) {
                 message = message.header(name, value);
             }
@@ -270,6 +279,10 @@ impl HttpConnection {
         let (status, body) = self.send(message, &timeout).await.map_err(|failure| {
             match &self.tls {
                 _ if failure.is_unsent() => Attempt::Refused,
+                // A server error needs no body to be understood.
+                _ if matches!(failure, ExchangeError::TooLong(status) if !status.is_server_error()) => {
+                    ReplyLimit::Size.into()
+                }
                 // A server rejects a client certificate only after the handshake. So an error on a new
                 // connection points to the TLS settings.
                 Some(tls) if is_new => format!("{failure} (see {})", tls.place).into(),
@@ -303,7 +316,7 @@ impl HttpConnection {
                 || response.headers().contains_key(TRANSFER_ENCODING);
             let (head, body) = response.into_parts();
             *headers = head.headers;
-            Ok((status, read_body(body, timeout).await?))
+            Ok((status, read_body(status, body, timeout).await?))
         });
         let mut drive =
             |cx: &mut Context<'_>| *closed = *closed || Pin::new(&mut *driver).poll(cx).is_ready();
@@ -329,7 +342,7 @@ impl HttpConnection {
 enum ExchangeError {
     Handshake(std::io::Error),
     Protocol(hyper::Error),
-    TooLong,
+    TooLong(StatusCode),
 }
 
 impl ExchangeError {
@@ -348,12 +361,13 @@ impl fmt::Display for ExchangeError {
                 None => write!(f, "connection lost: {error}"),
             },
             ExchangeError::Handshake(error) => write!(f, "the TLS handshake failed: {error}"),
-            ExchangeError::TooLong => write!(f, "a reply longer than {MAX_REPLY} bytes"),
+            ExchangeError::TooLong(status) => write!(f, "status {}: {}", status.as_u16(), ReplyLimit::Size),
         }
     }
 }
 
 async fn read_body(
+    status: StatusCode,
     mut body: Incoming,
     timeout: &impl Fn(&[u8]) -> Option<Duration>,
 ) -> Result<Vec<u8>, ExchangeError> {
@@ -368,7 +382,7 @@ async fn read_body(
         let Some(frame) = next else { break };
         if let Ok(data) = frame.map_err(ExchangeError::Protocol)?.into_data() {
             if bytes.len() + data.len() > MAX_REPLY {
-                return Err(ExchangeError::TooLong);
+                return Err(ExchangeError::TooLong(status));
             }
             bytes.extend_from_slice(&data);
             let timeout = timeout(&bytes).map(|timeout| Instant::now() + timeout);

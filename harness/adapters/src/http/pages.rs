@@ -150,15 +150,14 @@ impl Http {
         sent: &Redirect,
         reply: &HttpReply<'_>,
         status: StatusCode,
-        headers: &HeaderMap,
     ) -> Option<Attempt> {
         let scheme = if self.tls.is_some() { "https" } else { "http" };
         let mut fields = vec![("status", Value::from(reply.status.as_u16()))];
         if status.is_redirection()
-            && let Some(Ok(location)) = headers.get(LOCATION).map(HeaderValue::to_str)
+            && let Some(Ok(location)) = reply.headers.get(LOCATION).map(HeaderValue::to_str)
         {
             if self.client.requests[kind].method == "GET"
-                && let Some(next) = self.follow(sent, scheme, location, headers)
+                && let Some(next) = self.follow(sent, scheme, location, reply.headers)
             {
                 return Some(success(REDIRECT, [(REDIRECT.to_owned(), serde_json::json!(next))]));
             }

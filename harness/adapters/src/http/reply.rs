@@ -3,15 +3,16 @@
 use std::fmt;
 use std::mem::discriminant;
 
-use hyper::StatusCode;
+use hyper::{HeaderMap, StatusCode};
 use rashomon_core::Value;
 use rashomon_core::client::Attempt;
 use rashomon_core::rpc::{ErrorCode, MISSING, PENDING, RAW_REPLY, RpcError};
 
+use super::coding::unknown_coding;
 use super::config::{HttpClient, HttpRequest};
 use super::selector::Selector;
-use crate::beginning;
-use crate::reply::{success, without_text};
+use crate::reply::{success, without_text, wrong_file};
+use crate::{ReplyLimit, SharedState, beginning};
 
 /// The reply field that identifies a delivery from a queue. Clients send its value back unchanged. The field
 /// is missing if the queue is empty.
@@ -22,6 +23,7 @@ pub(super) struct HttpReply<'a> {
     /// The method and the path of the request.
     pub(super) request: &'a str,
     pub(super) status: StatusCode,
+    pub(super) headers: &'a HeaderMap,
     pub(super) body: &'a [u8],
     /// Whether the body is known to be complete.
     pub(super) is_framed: bool,
@@ -60,7 +62,12 @@ impl HttpReply<'_> {
     }
 
     /// Converts the reply into the result of the attempt.
-    pub(super) fn classify(&self, expressed: &HttpRequest, client: &HttpClient) -> Result<Attempt, Attempt> {
+    pub(super) fn classify(
+        &self,
+        expressed: &HttpRequest,
+        client: &HttpClient,
+        shared: &SharedState,
+    ) -> Result<Attempt, Attempt> {
         let HttpRequest { expect, eventually, known, fields, place, .. } = expressed;
         let status = self.status.as_u16();
         let reply = |name: &str, value: Value| Ok(success(&known.reply, [(name.to_owned(), value)]));
@@ -92,6 +99,9 @@ impl HttpReply<'_> {
             // The error may have occurred after the request took effect.
             return Err(self.to_string().into());
         }
+        if matches!(status, 200..300 | 404 | 410) && self.may_be_cut(expressed, client, shared) {
+            return Err(self.cut());
+        }
         match status {
             202 if expressed.is_fetch() => return reply(PENDING, self.line().into()),
             204 | 404 | 410 if expressed.is_fetch() => return reply(MISSING, self.line().into()),
@@ -100,14 +110,15 @@ impl HttpReply<'_> {
             _ => return Err(self.to_string().into()),
         }
         if expect.is_empty() && eventually.is_empty() && fields.is_empty() {
-            return Ok(success(&known.reply, []));
+            // A body that cannot be read may be a refusal.
+            let obstacle = client.refusals().next().and_then(|_| self.obstacle(expressed));
+            return obstacle.map_or_else(|| Ok(success(&known.reply, [])), Err);
         }
         let document = self.document(expressed)?;
-        if let Some(text) = self.mismatch(expect, &document)? {
-            let advice =
-                if reads_value { "; `missing-if` and `fail-if` can say what that means" } else { "" };
-            let text = format!("{text}; see {place}{advice}");
-            return Ok(Attempt::Error(RpcError::new(ErrorCode::PreconditionFailed, text)));
+        let advice = if reads_value { "; `missing-if` and `fail-if` can say what that means" } else { "" };
+        let difference = self.mismatch(expect, &document)?.map(|text| format!("{text}; see {place}{advice}"));
+        if let Some(attempt) = shared.mismatch(known, difference) {
+            return Ok(attempt);
         }
         // For a missing record, many frameworks return `null` with status 200.
         if expressed.is_fetch() && document.is_null() {
@@ -141,8 +152,27 @@ impl HttpReply<'_> {
         format!("no `{selector}` in the reply: {}", self.line())
     }
 
+    fn cut(&self) -> Attempt {
+        format!("connection lost in the middle of a reply: {self}").into()
+    }
+
+    /// Why the harness cannot read a body that may well be right.
+    fn obstacle(&self, expressed: &HttpRequest) -> Option<Attempt> {
+        let Some(coding) = unknown_coding(self.headers).filter(|_| !self.body.is_empty()) else {
+            return ReplyLimit::of_json(self.body).map(Attempt::from);
+        };
+        let reason = format!(
+            "the reply has `Content-Encoding: {coding}`, and clients read only gzip and deflate. Set \
+             `Accept-Encoding` to \"gzip\" in `headers`"
+        );
+        Some(wrong_file(&expressed.place, &reason))
+    }
+
     fn document(&self, expressed: &HttpRequest) -> Result<Value, Attempt> {
         rashomon_core::json::parse(self.body).or_else(|error| {
+            if let Some(obstacle) = self.obstacle(expressed) {
+                return Err(obstacle);
+            }
             // A store of plain text returns the padded values of `value-size` without quotes, which is not
             // valid JSON.
             let plain = String::from_utf8_lossy(self.body);
@@ -152,7 +182,7 @@ impl HttpReply<'_> {
             if !self.is_framed
                 && (error.is_eof() || is_plain && size.is_none_or(|size| self.body.len() < size))
             {
-                return Err(format!("connection lost in the middle of a reply: {self}").into());
+                return Err(self.cut());
             }
             size.map(|_| plain.trim_end_matches(['\r', '\n']).into())
                 .ok_or_else(|| Attempt::Malformed(format!("the reply is not JSON: {self}")))
@@ -208,6 +238,20 @@ impl HttpReply<'_> {
             }
             if selector.is_list && (expressed.is_verbatim() || expressed.known.lists.contains(name)) {
                 found = Some(selector.all(document).into_iter().cloned().collect());
+            }
+            // A search in one page is conclusive only if it has found its value.
+            let needs_all = found.as_ref().map_or(selector.is_list, Value::is_array);
+            if needs_all
+                && name == "value"
+                && !expressed.known.is_open
+                && let Some(sign) = self.sign_of_more()
+            {
+                let reason = format!(
+                    "the reply is only a part of the list, since it has {sign}. Ask for the whole list in one \
+                     request, for example with a larger page size\nreply:   {}",
+                    self.line()
+                );
+                return Err(wrong_file(&expressed.place, &reason));
             }
             let value = match found {
                 // These values are not parsed as JSON, which would turn an id such as "12e4" into a number.

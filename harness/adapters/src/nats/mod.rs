@@ -26,8 +26,9 @@ use tokio::net::TcpStream;
 use crate::adapter::Login;
 use crate::beginning;
 use crate::json_lines;
+use crate::limits::{MAX_REPLY, ReplyLimit};
 use crate::reply::success;
-use crate::server::{Connection, MAX_REPLY, Protocol};
+use crate::server::{Connection, Protocol};
 use crate::stream::{self, Unparsed};
 use crate::value_size::{header, padded, parse_header};
 pub(crate) use config::NatsClient;
@@ -129,7 +130,7 @@ impl Protocol for Nats {
             // The `msg_id` is unique among all clients, so it can name the inbox of this connection.
             let login = self.client.login.as_ref();
             let started = connection.start(json_lines::number(request), login).await;
-            started.map_err(|reason| login.map(|login| login.failure(&reason)).unwrap_or(reason))?;
+            started.map_err(|reason| login.map(|login| login.failure(&reason).into()).unwrap_or(reason))?;
         }
         if !self.has_created.load(Ordering::Relaxed) {
             let stream = json!({
@@ -250,6 +251,10 @@ fn elements(reply: Message) -> Result<Attempt, Attempt> {
     if reply["error"]["err_code"] == NO_STREAM {
         return Ok(success("read_set_ok", [("value".to_owned(), json!([]))]));
     }
+    // A member that knows no leader answers from its own copy, which may lack any message.
+    if reply["cluster"].is_object() && reply["cluster"]["leader"].is_null() {
+        return Ok(Attempt::Error(RpcError::unavailable("the stream has no leader", None)));
+    }
     let subjects = reply["state"]["subjects"].as_object().cloned().unwrap_or_default();
     // The reply has no total if the filter matches nothing.
     if !reply["error"].is_null() || reply["total"].as_u64().unwrap_or(0) != subjects.len() as u64 {
@@ -316,7 +321,10 @@ fn parse(input: &mut &[u8]) -> Result<Received, Unparsed> {
         ["INFO", ..] | ["+OK"] => Received::Other,
         // `MSG SUBJECT SUBSCRIPTION SIZE`. `HMSG` also has the header size before the total size.
         [kind @ ("MSG" | "HMSG"), subject, .., size] => {
-            let size = size.parse().ok().filter(|size| *size <= MAX_REPLY).ok_or_else(invalid)?;
+            let size: usize = size.parse().map_err(|_| invalid())?;
+            if size > MAX_REPLY {
+                return Err(Unparsed::BeyondLimit(ReplyLimit::Size));
+            }
             let (content, rest) = after.split_at_checked(size + 2).ok_or(Unparsed::Incomplete)?;
             after = rest;
             let content = &content[..size];
@@ -339,7 +347,7 @@ fn parse(input: &mut &[u8]) -> Result<Received, Unparsed> {
 impl NatsConnection {
     /// Performs the handshake and subscribes to replies. `number` must be unique in the cluster, since
     /// servers route replies by subject.
-    async fn start(&mut self, number: u64, login: Option<&Login>) -> Result<(), String> {
+    async fn start(&mut self, number: u64, login: Option<&Login>) -> Result<(), Attempt> {
         let inbox = format!("_INBOX.{number}");
         let mut hello = json!({"verbose": false, "pedantic": false, "headers": true, "no_responders": true});
         match login {
@@ -356,7 +364,7 @@ impl NatsConnection {
     }
 
     /// Sends a message to a subject and waits for the reply.
-    async fn request(&mut self, subject: &str, content: &str) -> Result<Message, String> {
+    async fn request(&mut self, subject: &str, content: &str) -> Result<Message, Attempt> {
         self.requests += 1;
         let inbox = format!("{}.{}", self.inbox.as_deref().unwrap_or_default(), self.requests);
         self.send(&format!("PUB {subject} {inbox} {}\r\n{content}\r\n", content.len())).await?;
@@ -386,7 +394,7 @@ impl NatsConnection {
         stream::send(&mut self.stream, text.as_bytes()).await
     }
 
-    async fn receive(&mut self) -> Result<Received, String> {
+    async fn receive(&mut self) -> Result<Received, Attempt> {
         stream::receive(&mut self.stream, &mut self.input, 2 * MAX_REPLY, parse).await
     }
 }
@@ -436,7 +444,7 @@ mod tests {
 
     #[test]
     fn the_subjects_of_the_stream_are_the_elements() {
-        let read = |content| match elements(reply(content)) {
+        let read = |content: &str| match elements(reply(content)) {
             Ok(Attempt::Reply(body)) => Some(body["value"].clone()),
             _ => None,
         };
@@ -447,6 +455,8 @@ mod tests {
         assert_eq!(read(r#"{"error":{"code":404,"err_code":10059}}"#), Some(json!([])));
         assert_eq!(read(r#"{"error":{"code":503,"err_code":10008}}"#), None);
         assert_eq!(read(&two.replace("2,", "200000,")), None, "it has only a part of them");
+        assert_eq!(read(r#"{"cluster":{"name":"c"},"state":{}}"#), None, "the member knows no leader");
+        assert_eq!(read(r#"{"cluster":{"name":"c","leader":"n1"},"state":{}}"#), Some(json!([])));
     }
 
     #[test]
@@ -456,11 +466,10 @@ mod tests {
         for end in 0..whole.len() {
             assert_eq!(parsed(&whole[..end]), Err(Unparsed::Incomplete), "{end}");
         }
-        for text in
-            ["-ERR 'no'\r\n", "HTTP/1.1 400\r\n", "MSG a 1 99999999999\r\n", "MSG a 1 1\r\n{\r\n", "\r\n"]
-        {
+        for text in ["-ERR 'no'\r\n", "HTTP/1.1 400\r\n", "MSG a 1 -1\r\n", "MSG a 1 1\r\n{\r\n", "\r\n"] {
             assert!(matches!(parsed(text), Err(Unparsed::Invalid(_))), "{text:?}");
         }
+        assert_eq!(parsed("MSG a 1 5000000\r\n"), Err(Unparsed::BeyondLimit(ReplyLimit::Size)));
     }
 
     proptest! {

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use rashomon_core::rpc::{Body, RequestExample};
 
-use super::Postgres;
+use super::{Postgres, Shape};
 use crate::SharedState;
 use crate::adapter::{Adapter, Expand, Login, address};
 use crate::address::Address;
@@ -32,8 +32,17 @@ pub(crate) struct PostgresClient {
 pub(crate) enum PostgresRequest {
     /// One statement, which is a transaction by itself.
     Statement(Statement),
-    /// A transaction with a statement for each micro-op, keyed by the name of the micro-op.
-    Transaction(BTreeMap<String, Template>),
+    /// A transaction with a statement for each micro-op.
+    Transaction(Transaction),
+}
+
+/// The statements of `txn`.
+#[derive(Clone, Debug)]
+pub(crate) struct Transaction {
+    /// By the name of each micro-op, its statement and its location in the file.
+    pub(super) steps: BTreeMap<String, (Template, String)>,
+    /// What a read returns.
+    pub(super) shape: Shape,
 }
 
 /// An SQL statement and its expected result.
@@ -43,12 +52,13 @@ pub(crate) struct Statement {
     /// The expected command tag, such as `UPDATE 1`. With any other tag, the request does not count as
     /// successful.
     pub(crate) expect: Option<String>,
-    /// The type of the reply.
-    pub(crate) reply: String,
-    /// The field of the reply that gets the first column of the first row.
+    /// The schema of the request and its reply.
+    pub(crate) known: RequestType,
+    /// The field of the reply that gets the result.
     pub(crate) field: Option<String>,
-    /// Whether each column of the first row is a field of the reply, too.
-    pub(crate) has_columns: bool,
+    pub(super) shape: Shape,
+    /// The location in the file, for error messages.
+    pub(crate) place: String,
 }
 
 impl PostgresClient {
@@ -71,9 +81,11 @@ impl PostgresRequest {
     /// statement for each micro-op.
     fn read(field: &Field, known: &RequestType) -> Result<PostgresRequest, ProgramError> {
         if field.name == "txn" && !known.is_open {
-            let micro_ops = field.table("`txn`")?.rest();
-            let micro_ops = micro_ops.map(|op| Ok((op.name.clone(), op.template(&["key", "value"])?)));
-            return Ok(PostgresRequest::Transaction(micro_ops.collect::<Result<_, _>>()?));
+            let step = |op: Field| Ok((op.name.clone(), (op.template(&["key", "value"])?, op.place())));
+            let steps: BTreeMap<_, _> = field.table("`txn`")?.rest().map(step).collect::<Result<_, _>>()?;
+            // With `w`, the same read may have to return the value of a register.
+            let shape = if steps.contains_key("w") { Shape::Value } else { Shape::List };
+            return Ok(PostgresRequest::Transaction(Transaction { steps, shape }));
         }
         let placeholders = known.placeholders();
         let several = field.error("its reply has several fields; use [client.command]");
@@ -86,17 +98,18 @@ impl PostgresRequest {
         } else {
             (field.template(&placeholders)?, None)
         };
+        let shape = match field.name.as_str() {
+            _ if known.is_open => Shape::Columns,
+            "read_set" => Shape::List,
+            _ => Shape::Value,
+        };
+        let place = field.place();
         let mut fields = known.reply_fields.iter();
         match (fields.next(), fields.next()) {
             (_, Some(_)) => Err(several),
             (field, None) => {
-                let statement = Statement {
-                    sql,
-                    expect,
-                    reply: known.reply.clone(),
-                    field: field.cloned(),
-                    has_columns: known.is_open,
-                };
+                let statement =
+                    Statement { sql, expect, known: known.clone(), field: field.cloned(), shape, place };
                 Ok(PostgresRequest::Statement(statement))
             }
         }
@@ -114,8 +127,8 @@ impl Adapter for PostgresClient {
             PostgresRequest::Statement(statement) => {
                 needed.fits(&kind, [&statement.sql], &statement.field).map_err(AdapterError::Request)
             }
-            PostgresRequest::Transaction(statements) => {
-                let missing = micro_ops(example).into_iter().find(|name| !statements.contains_key(name));
+            PostgresRequest::Transaction(Transaction { steps, .. }) => {
+                let missing = micro_ops(example).into_iter().find(|name| !steps.contains_key(name));
                 missing
                     .map_or(Ok(()), |name| Err(format!("`txn` has no statement for `{name}`")))
                     .map_err(AdapterError::Request)
@@ -123,13 +136,17 @@ impl Adapter for PostgresClient {
         }
     }
 
+    fn has_selectors(&self, kind: &str) -> bool {
+        matches!(self.requests.get(kind), Some(PostgresRequest::Statement(Statement { field: Some(_), .. })))
+    }
+
     fn endpoint(
         self: Arc<Self>,
         expand: Expand<'_>,
-        _: &SharedState,
+        shared: &SharedState,
     ) -> Result<Box<dyn Endpoint>, AdapterError> {
         let address = Address::parse(&expand(&self.address))?;
-        Ok(Box::new(Server::new(address, Postgres(self))))
+        Ok(Box::new(Server::new(address, Postgres { client: self, shared: shared.clone() })))
     }
 }
 

@@ -9,7 +9,7 @@ use postgres_protocol::message::backend::Message;
 use postgres_protocol::message::frontend;
 use rashomon_core::client::Attempt;
 
-use super::{PostgresClient, PostgresConnection, ServerError, unparsable};
+use super::{PostgresClient, PostgresConnection, ServerError, Shape, unparsable};
 
 /// The `SQLSTATE` of a wrong password.
 const INVALID_PASSWORD: &str = "28P01";
@@ -33,7 +33,7 @@ impl PostgresConnection {
                     return Ok(Err(error));
                 }
                 ((_, Message::AuthenticationOk), _) if scram.is_none() => {
-                    return Ok(self.result().await?.map(drop));
+                    return Ok(self.result(Shape::Value).await?.map(drop));
                 }
                 (('R', request), Some(login)) => {
                     let answer = answer(request, user, login.password.as_bytes(), &mut scram);

@@ -34,8 +34,10 @@ pub(crate) struct RedisRequest {
     pub(crate) command: Vec<Template>,
     /// The expected reply. A different reply means that the request had no effect.
     pub(crate) expect: Option<Value>,
-    /// The type of the reply.
-    pub(crate) reply: String,
+    /// The schema of the request and its reply.
+    pub(crate) known: RequestType,
+    /// The location in the file, for error messages.
+    pub(crate) place: String,
     /// The field of the reply that gets the command's result.
     pub(crate) field: Option<String>,
 }
@@ -71,12 +73,13 @@ impl RedisRequest {
         } else {
             (field.command(&placeholders)?, None)
         };
+        let place = field.place();
         let mut fields = known.reply_fields.iter();
         match (fields.next(), fields.next()) {
             (_, Some(_)) => Err(several),
             (field, None) => {
                 let field = field.cloned().or_else(|| known.is_open.then(|| "value".to_owned()));
-                Ok(RedisRequest { command, expect, reply: known.reply.clone(), field })
+                Ok(RedisRequest { command, expect, known: known.clone(), place, field })
             }
         }
     }
@@ -93,13 +96,17 @@ impl Adapter for RedisClient {
         needed.fits(&kind, &request.command, &request.field).map_err(AdapterError::Request)
     }
 
+    fn has_selectors(&self, kind: &str) -> bool {
+        self.requests.get(kind).is_some_and(|request| request.field.is_some())
+    }
+
     fn endpoint(
         self: Arc<Self>,
         expand: Expand<'_>,
-        _: &SharedState,
+        shared: &SharedState,
     ) -> Result<Box<dyn Endpoint>, AdapterError> {
         let address = Address::parse(&expand(&self.address))?;
-        Ok(Box::new(Server::new(address, Redis(self))))
+        Ok(Box::new(Server::new(address, Redis { client: self, shared: shared.clone() })))
     }
 }
 

@@ -10,13 +10,12 @@ use rashomon_core::client::Attempt;
 use rashomon_core::rpc::{Body, ErrorCode, RpcError};
 use tokio::net::TcpStream;
 
-use crate::reply::{success, without_text};
-use crate::server::{Connection, MAX_REPLY, Protocol};
+use crate::SharedState;
+use crate::limits::{MAX_REDIS_DEPTH, MAX_REPLY, ReplyLimit};
+use crate::reply::{success, with_numbers, without_text};
+use crate::server::{Connection, Protocol};
 use crate::stream::{self, Unparsed};
 pub(crate) use config::RedisClient;
-
-/// Maximum nesting depth of lists.
-const MAX_DEPTH: usize = 16;
 
 /// Prefixes of errors that a node sends before it executes anything. Another node may accept the request.
 const NOT_STARTED: [&str; 10] = [
@@ -36,7 +35,10 @@ const REJECTED: [&str; 3] = ["NOAUTH", "NOSCRIPT", "ERR unknown command"];
 
 /// One node of a program, over the protocol of Redis.
 #[derive(Debug)]
-pub(crate) struct Redis(pub(super) Arc<RedisClient>);
+pub(crate) struct Redis {
+    client: Arc<RedisClient>,
+    shared: SharedState,
+}
 
 /// A connection with its receive buffer.
 #[derive(Debug)]
@@ -65,16 +67,16 @@ impl Protocol for Redis {
     type Connection = RedisConnection;
 
     fn connection(&self, stream: TcpStream) -> RedisConnection {
-        RedisConnection { stream, input: Vec::new(), needs_login: self.0.login.is_some() }
+        RedisConnection { stream, input: Vec::new(), needs_login: self.client.login.is_some() }
     }
 
     async fn exchange(&self, connection: &mut RedisConnection, request: &Body) -> Result<Attempt, Attempt> {
         let kind = request.get("type").and_then(Value::as_str).unwrap_or_default();
-        let Some(expressed) = self.0.requests.get(kind) else {
+        let Some(expressed) = self.client.requests.get(kind) else {
             let text = format!("the system file has no request `{kind}`");
             return Ok(Attempt::Error(RpcError::new(ErrorCode::NotSupported, text)));
         };
-        if let Some(login) = self.0.login.as_ref().filter(|_| connection.needs_login) {
+        if let Some(login) = self.client.login.as_ref().filter(|_| connection.needs_login) {
             let words: Vec<String> = ["AUTH".to_owned()]
                 .into_iter()
                 .chain(login.user.clone())
@@ -87,19 +89,20 @@ impl Protocol for Redis {
         }
         let words: Vec<String> = expressed.command.iter().map(|word| word.of_request(request)).collect();
         let value = match connection.execute(&words).await? {
-            Resp::Value(value) => without_text(value),
-            Resp::Error(text) => return Ok(classify(text, &self.0.fail)?),
+            Resp::Value(value) => value,
+            Resp::Error(text) => return Ok(classify(text, &self.client.fail)?),
         };
-        match &expressed.expect {
-            Some(expected) if *expected != value => {
-                let text = format!("the reply is {value}, not {expected}");
-                Ok(Attempt::Error(RpcError::new(ErrorCode::PreconditionFailed, text)))
+        if let Some(expected) = &expressed.expect {
+            // A script may return 1 or "1", and the file may name either.
+            let is_expected = without_text(value.clone()) == without_text(expected.clone());
+            let difference = (!is_expected)
+                .then(|| format!("the reply is {value}, not {expected}; see {}", expressed.place));
+            if let Some(attempt) = self.shared.mismatch(&expressed.known, difference) {
+                return Ok(attempt);
             }
-            _ => Ok(success(
-                &expressed.reply,
-                expressed.field.iter().map(|name| (name.clone(), value.clone())),
-            )),
         }
+        let value = if expressed.known.is_open { with_numbers(value) } else { without_text(value) };
+        Ok(success(&expressed.known.reply, expressed.field.clone().map(|name| (name, value))))
     }
 }
 
@@ -119,7 +122,7 @@ fn classify(text: String, fail: &[String]) -> Result<Attempt, String> {
 
 impl RedisConnection {
     /// Sends a command and reads its reply.
-    async fn execute(&mut self, words: &[String]) -> Result<Resp, String> {
+    async fn execute(&mut self, words: &[String]) -> Result<Resp, Attempt> {
         let mut message = format!("*{}\r\n", words.len());
         for word in words {
             write!(message, "${}\r\n{word}\r\n", word.len()).expect("writing to a string succeeds");
@@ -153,12 +156,13 @@ fn parse(input: &mut &[u8], depth: usize) -> Result<Resp, Unparsed> {
         b'$' | b'*' if number()? < 0 => return Err(invalid(line)),
         b'$' => {
             let length = usize::try_from(number()?).ok().filter(|length| *length <= MAX_REPLY);
-            let length = length.ok_or_else(|| invalid(line))?;
+            let length = length.ok_or(Unparsed::BeyondLimit(ReplyLimit::Size))?;
             let (bytes, rest) = input.split_at_checked(length + 2).ok_or(Unparsed::Incomplete)?;
             *input = rest;
             String::from_utf8_lossy(&bytes[..length]).into_owned().into()
         }
-        b'*' if depth < MAX_DEPTH => {
+        b'*' if depth == MAX_REDIS_DEPTH => return Err(Unparsed::BeyondLimit(ReplyLimit::RedisDepth)),
+        b'*' => {
             let elements = (0..number()?).map(|_| match parse(input, depth + 1)? {
                 Resp::Value(value) => Ok(value),
                 Resp::Error(error) => {
@@ -218,18 +222,15 @@ mod tests {
 
     #[test]
     fn nonsense_is_invalid() {
-        for text in [
-            "HTTP/1.1 400\r\n",
-            "\r\n",
-            ":x\r\n",
-            "$-7\r\n",
-            "*-2\r\n",
-            "$999999999999\r\n",
-            "*1\r\n-ERR\r\n",
-        ] {
+        for text in ["HTTP/1.1 400\r\n", "\r\n", ":x\r\n", "$-7\r\n", "*-2\r\n", "*1\r\n-ERR\r\n"] {
             assert!(matches!(parsed(text), Err(Unparsed::Invalid(_))), "{text:?}");
         }
-        assert!(matches!(parsed(&"*1\r\n".repeat(1000)), Err(Unparsed::Invalid(_))));
+    }
+
+    #[test]
+    fn a_reply_may_exceed_the_limits() {
+        assert_eq!(parsed("$5000000\r\n"), Err(Unparsed::BeyondLimit(ReplyLimit::Size)));
+        assert_eq!(parsed(&"*1\r\n".repeat(1000)), Err(Unparsed::BeyondLimit(ReplyLimit::RedisDepth)));
     }
 
     proptest! {

@@ -13,8 +13,9 @@ use rashomon_core::rpc::{Body, ErrorCode, RpcError};
 use tokio::io::AsyncReadExt;
 use tokio::net::TcpStream;
 
+use crate::limits::MAX_REPLY;
 use crate::reply::{success, without_text};
-use crate::server::{Connection, MAX_REPLY, Protocol};
+use crate::server::{Connection, Protocol};
 use crate::shared_state::SharedState;
 use crate::stream;
 pub(crate) use config::ZooKeeperClient;

@@ -91,7 +91,7 @@ fn a_crash_is_indeterminate_and_says_why() {
 fn nonsense_ends_the_process() {
     info(&first_outcome("read -r line; echo hello; cat"), "unparsable reply");
     info(&first_outcome("while :; do echo '{\"in_reply_to\":99}'; done"), "unparsable reply");
-    info(&first_outcome("tr '\\0' x </dev/zero"), "a reply longer than");
+    unusable(&first_outcome("tr '\\0' x </dev/zero"), ReasonKind::BeyondLimit, "longer than 4 MiB");
 }
 
 #[test]

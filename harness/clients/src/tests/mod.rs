@@ -11,13 +11,15 @@ use std::time::Duration;
 use random_lines::lines;
 use rashomon_adapters::{SharedState, json_lines};
 use rashomon_core::client::{Attempt, Outcome, Policy};
-use rashomon_core::{Call, NodeId};
+use rashomon_core::rpc::RequestExample;
+use rashomon_core::{Call, NodeId, ReasonKind};
 use rashomon_net::fabric::Connector;
 use rashomon_net::presence::Presence;
 use rashomon_process::clock::Clock;
 use rashomon_process::machine::{Isolation, Machine};
 use rashomon_process::notice::Notice;
-use rashomon_system_file::{NodeAddresses, NodeContext, PlainPaths, Program};
+use rashomon_system_file::testing::parse_with_requests;
+use rashomon_system_file::{NodeAddresses, NodeContext, PlainPaths, Program, ProgramError};
 use serde_json::{Value, json};
 use tokio::runtime::{Builder, Runtime};
 use tokio::sync::mpsc::{Receiver, channel};
@@ -30,6 +32,16 @@ mod command;
 mod http;
 mod postgres;
 mod redis;
+
+/// Parses a system file that may also read sets and take locks.
+fn parse(text: &str) -> Result<Program, ProgramError> {
+    let requests = [
+        (r#"{"type":"read_set"}"#, r#"{"type":"read_set_ok","value":[5]}"#),
+        (r#"{"type":"acquire"}"#, r#"{"type":"acquire_ok"}"#),
+        (r#"{"type":"release"}"#, r#"{"type":"release_ok"}"#),
+    ];
+    parse_with_requests(text, &requests.map(|(request, reply)| RequestExample { request, reply }))
+}
 
 /// What a server does with a connection.
 type Script = fn(TcpStream, BufReader<TcpStream>, u64);
@@ -159,6 +171,27 @@ fn info(outcome: &Outcome, reason: &str) {
         matches!(outcome, Outcome::Info(found) if found.text.contains(reason)),
         "{outcome:?}, not {reason}"
     );
+}
+
+/// Asserts that the outcome ends the run in this way, and does not count against the program.
+fn unusable(outcome: &Outcome, kind: ReasonKind, reason: &str) {
+    info(outcome, reason);
+    assert!(matches!(outcome, Outcome::Info(found) if found.kind == kind), "{outcome:?}");
+}
+
+/// JSON with more levels than the harness reads.
+fn deep_json() -> String {
+    "[".repeat(200) + &"]".repeat(200)
+}
+
+#[test]
+fn a_deep_reply_is_beyond_the_limits() {
+    let deep: Script = |mut stream, _, id| {
+        writeln!(stream, r#"{{"type":"ok","in_reply_to":{id},"more":{}}}"#, deep_json()).unwrap();
+    };
+    let (address, _) = serve(vec![deep]);
+    let outcome = TestClients::patient(vec![AnyServer::reference(address)]).call(1);
+    unusable(&outcome, ReasonKind::BeyondLimit, "128 levels");
 }
 
 #[test]

@@ -2,9 +2,7 @@
 
 use std::io::Read;
 
-use rashomon_core::ReasonKind;
 use rashomon_core::rpc::{ErrorCode, RpcError};
-use rashomon_system_file::testing::parse;
 
 use super::*;
 
@@ -53,20 +51,8 @@ fn receive(stream: &mut impl Read, is_first: bool) -> String {
     }
 }
 
-/// How one attempt ends, and the statements that the server received. The server sends `replies` in order,
-/// the first at session startup, then closes the connection.
-fn attempt(request: &Value, replies: Vec<Vec<u8>>) -> (Attempt, Vec<String>) {
-    let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).unwrap();
-    let port = listener.local_addr().unwrap().port();
-    let thread = std::thread::spawn(move || {
-        let (mut stream, _) = listener.accept().unwrap();
-        let mut statements = Vec::new();
-        for (index, reply) in replies.into_iter().enumerate() {
-            statements.push(receive(&mut stream, index == 0));
-            stream.write_all(&reply).unwrap();
-        }
-        statements
-    });
+/// The clients' end of a server that listens at this port.
+fn server(port: u16) -> AnyServer {
     let program = parse(&format!(
         r#"
         name = "postgres"
@@ -81,23 +67,48 @@ fn attempt(request: &Value, replies: Vec<Vec<u8>>) -> (Attempt, Vec<String>) {
         write = "update r set v = {{value}} where k = {{key}}"
         cas = {{ sql = "update r set v = {{to}} where v = {{from}}", expect = "UPDATE 1" }}
         txn = {{ r = "read {{key}}", append = "append {{key}} {{value}}" }}
+        add = {{ sql = "add", expect = "INSERT 0 1" }}
+        read_set = "elements"
+        acquire = "lock"
+        release = "unlock"
         "#
     ));
     let addresses = BTreeMap::from([(NodeId(1), Ipv4Addr::LOCALHOST)]);
-    let server = of_program(&program.unwrap(), &addresses).unwrap();
+    of_program(&program.unwrap(), &addresses).unwrap()
+}
+
+/// Makes one attempt of each request.
+fn send_all(server: &AnyServer, requests: &[Value]) -> Vec<Attempt> {
     let runtime = Builder::new_current_thread().enable_all().build().unwrap();
-    let attempt = runtime.block_on(async {
-        server
-            .request(
-                &Connector::direct(),
-                request.as_object().unwrap(),
-                rashomon_core::ClientConnection::Pooled,
-                &|| Duration::from_mins(1),
-            )
-            .await
-            .attempt
+    let (connector, time_left) = (Connector::direct(), || Duration::from_mins(1));
+    let send = |request: &Value| {
+        let (request, connection) = (request.as_object().unwrap(), rashomon_core::ClientConnection::Pooled);
+        runtime.block_on(server.request(&connector, request, connection, &time_left)).attempt
+    };
+    requests.iter().map(send).collect()
+}
+
+/// How the attempts of one session end, and the statements that the server received. The server sends `replies`
+/// in order, the first at session startup, then closes the connection.
+fn attempts(requests: &[Value], replies: Vec<Vec<u8>>) -> (Vec<Attempt>, Vec<String>) {
+    let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).unwrap();
+    let server = server(listener.local_addr().unwrap().port());
+    let thread = std::thread::spawn(move || {
+        let (mut stream, _) = listener.accept().unwrap();
+        let mut statements = Vec::new();
+        for (index, reply) in replies.into_iter().enumerate() {
+            statements.push(receive(&mut stream, index == 0));
+            // The client closes the connection if a reply is too long.
+            let _ = stream.write_all(&reply);
+        }
+        statements
     });
-    (attempt, thread.join().unwrap())
+    (send_all(&server, requests), thread.join().unwrap())
+}
+
+fn attempt(request: &Value, replies: Vec<Vec<u8>>) -> (Attempt, Vec<String>) {
+    let (mut attempts, statements) = attempts(std::slice::from_ref(request), replies);
+    (attempts.remove(0), statements)
 }
 
 fn start() -> Vec<u8> {
@@ -133,6 +144,11 @@ fn indeterminate(attempt: &Attempt, reason: &str) {
         matches!(attempt, Attempt::Indeterminate(text) if text.contains(reason)),
         "{attempt:?}, not {reason}"
     );
+}
+
+fn ends_run(attempt: &Attempt, kind: ReasonKind, reason: &str) {
+    let is_expected = matches!(attempt, Attempt::Classified(found, _) if *found == kind);
+    assert!(is_expected && attempt.to_string().contains(reason), "{attempt:?}, not {reason}");
 }
 
 #[test]
@@ -220,4 +236,98 @@ fn a_transaction_without_a_commit_has_no_effect() {
     let (cut, last) = transaction(&[done("BEGIN", 'T'), done("SELECT 0", 'T'), Vec::new()]);
     fail(&cut, ErrorCode::NodeNotFound, "end of stream");
     assert_eq!(last, "append $1 $2 3 2");
+}
+
+#[test]
+fn a_list_is_one_value_or_all_rows() {
+    let read = |rows: &[Vec<u8>]| {
+        let reply = [rows.concat(), done("SELECT 1", 'I')].concat();
+        attempt(&json!({"type": "read_set"}), vec![start(), reply]).0
+    };
+    let value = |rows: &[Vec<u8>]| match read(rows) {
+        Attempt::Reply(body) => body["value"].clone(),
+        other => panic!("{other:?}"),
+    };
+    assert_eq!(value(&[row("3")]), json!([3]));
+    assert_eq!(value(&[row("3"), row("4"), row("3")]), json!([3, 4, 3]), "a duplicate stays");
+    assert_eq!(value(&[row("[3, 4]"), row("[3]")]), json!([3, 4]));
+    assert_eq!(value(&[row("3"), message('C', b"SELECT 1\0"), row("4")]), json!([3]));
+    let integers = message('T', &[&b"\0\x01a\0"[..], &[0; 6], &1007_u32.to_be_bytes(), &[0; 8]].concat());
+    assert_eq!(value(&[integers, row("{3,4}")]), json!([3, 4]));
+    for rows in [vec![row(&"x".repeat(5_000_000))], vec![row(&"x".repeat(1_000_000)); 6]] {
+        ends_run(&read(&rows), ReasonKind::BeyondLimit, "4 MiB");
+    }
+}
+
+#[test]
+fn the_severity_of_an_error_needs_only_one_field() {
+    let error = |severity| message('E', format!("S{severity}\0C40001\0Mno luck\0\0").as_bytes());
+    fail(&write([error("ERROR"), ready('I')].concat()), ErrorCode::TxnConflict, "40001");
+    indeterminate(&write(error("FATAL")), "40001");
+}
+
+#[test]
+fn a_commit_that_has_not_waited_for_its_standby_is_indeterminate() {
+    let notice = |function| {
+        let notice = message('N', format!("SWARNING\0Mcanceling wait\0R{function}\0\0").as_bytes());
+        write([notice, done("UPDATE 1", 'I')].concat())
+    };
+    indeterminate(&notice("SyncRepWaitForLSN"), "canceling wait");
+    assert!(matches!(notice("exec_stmt_raise"), Attempt::Reply(_)));
+}
+
+#[test]
+fn a_statement_must_end_its_transaction() {
+    ends_run(&write(done("INSERT 0 1", 'T')), ReasonKind::WrongFile, "`commit`");
+}
+
+#[test]
+fn an_update_without_a_row_is_a_mistake_unless_the_server_has_lost_that_row() {
+    let (step, last) = transaction(&[done("BEGIN", 'T'), done("SELECT 0", 'T'), done("UPDATE 0", 'T')]);
+    ends_run(&step, ReasonKind::WrongFile, "`append`");
+    assert_eq!(last, "append $1 $2 3 2");
+    let upsert = [message('C', b"UPDATE 0\0"), done("INSERT 0 1", 'I')].concat();
+    assert!(matches!(
+        [write(upsert), write(done("INSERT 0 0", 'I'))],
+        [Attempt::Reply(_), Attempt::Reply(_)]
+    ));
+
+    let writes = ["a", "a", "b"].map(|key| json!({"type": "write", "key": key, "value": 3}));
+    let replies = vec![start(), done("UPDATE 1", 'I'), done("UPDATE 0", 'I'), done("UPDATE 0", 'I')];
+    let (ends, _) = attempts(&writes, replies);
+    assert!(matches!(ends[..2], [Attempt::Reply(_), Attempt::Reply(_)]), "{ends:?}");
+    ends_run(&ends[2], ReasonKind::WrongFile, "on conflict");
+}
+
+#[test]
+fn an_insert_without_a_row_has_failed_only_once_expect_has_matched() {
+    let replies = vec![start(), done("INSERT 0 0", 'I'), done("INSERT 0 1", 'I'), done("INSERT 0 0", 'I')];
+    let (ends, _) = attempts(&vec![json!({"type": "add"}); 3], replies);
+    indeterminate(&ends[0], "no reply has matched `expect`");
+    fail(&ends[2], ErrorCode::PreconditionFailed, "`INSERT 0 0`");
+}
+
+#[test]
+fn every_holder_of_a_lock_keeps_its_connection() {
+    const CLIENTS: u64 = 70;
+    let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).unwrap();
+    let server = server(listener.local_addr().unwrap().port());
+    let thread = std::thread::spawn(move || {
+        let answer = |stream: &mut TcpStream, is_first: bool| {
+            let statement = receive(stream, is_first);
+            stream.write_all(&if is_first { start() } else { done("SELECT 1", 'I') }).unwrap();
+            statement
+        };
+        let mut sessions = Vec::new();
+        for _ in 0..CLIENTS {
+            let (mut stream, _) = listener.accept().unwrap();
+            answer(&mut stream, true);
+            answer(&mut stream, false);
+            sessions.push(stream);
+        }
+        sessions.iter_mut().all(|stream| answer(stream, false) == "unlock")
+    });
+    let requests = |kind| (0..CLIENTS).map(move |session| json!({"type": kind, "session": session}));
+    let ends = send_all(&server, &requests("acquire").chain(requests("release")).collect::<Vec<_>>());
+    assert!(thread.join().unwrap() && ends.iter().all(|end| matches!(end, Attempt::Reply(_))));
 }

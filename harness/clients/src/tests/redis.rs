@@ -2,12 +2,15 @@
 
 use std::io::Read;
 
-use rashomon_system_file::testing::parse;
-
 use super::*;
 
 /// The outcome of one call to a server that expects this command and returns this reply.
 fn outcome(request: &Value, command: &str, reply: &'static str) -> Outcome {
+    outcome_with("expect = 1", request, command, reply)
+}
+
+/// Like `outcome`, with this `expect` for `cas` and `add`.
+fn outcome_with(expect: &str, request: &Value, command: &str, reply: &'static str) -> Outcome {
     let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).unwrap();
     let port = listener.local_addr().unwrap().port();
     let mut received = vec![0; command.len()];
@@ -21,6 +24,7 @@ fn outcome(request: &Value, command: &str, reply: &'static str) -> Outcome {
         r#"
         name = "redis"
         workloads = ["register"]
+        workload.own = {{ operations.get = {{}}, check = "true" }}
         [node]
         command = "sh"
         ready = "tcp://{{ip}}:1"
@@ -28,7 +32,9 @@ fn outcome(request: &Value, command: &str, reply: &'static str) -> Outcome {
         address = "{{ip}}:{port}"
         read = "GET {{key}}"
         write = "SET {{key}} {{value}}"
-        cas = {{ command = "EVAL 'return 1' 1 {{key}}", expect = 1 }}
+        cas = {{ command = "EVAL 'return 1' 1 {{key}}", {expect} }}
+        add = {{ command = "ADD", {expect} }}
+        get = "GET"
         fail = ["WRONGTYPE"]
         "#
     ));
@@ -77,4 +83,39 @@ fn an_unexpected_result_did_nothing() {
     };
     assert!(matches!(cas(":1\r\n"), Outcome::Ok(..)));
     assert!(matches!(cas(":0\r\n"), Outcome::Mismatch(_, text) if text.contains("not 1")));
+}
+
+#[test]
+fn a_number_may_be_expected_or_returned_as_a_string() {
+    for expect in ["expect = 1", "expect = '1'"] {
+        let cas = |reply| {
+            let request = json!({"type": "cas", "key": "0", "from": 1, "to": 2});
+            outcome_with(
+                expect,
+                &request,
+                "*4\r\n$4\r\nEVAL\r\n$8\r\nreturn 1\r\n$1\r\n1\r\n$1\r\n0\r\n",
+                reply,
+            )
+        };
+        assert!(
+            matches!([cas(":1\r\n"), cas("$1\r\n1\r\n")], [Outcome::Ok(..), Outcome::Ok(..)]),
+            "{expect}"
+        );
+        assert!(matches!(cas("$1\r\n0\r\n"), Outcome::Mismatch(..)), "{expect}");
+    }
+}
+
+#[test]
+fn a_write_whose_expect_has_never_matched_may_have_had_an_effect() {
+    let outcome = outcome_with("expect = 'ok'", &json!({"type": "add"}), "*1\r\n$3\r\nADD\r\n", "+OK\r\n");
+    info(&outcome, "no reply has matched `expect`");
+}
+
+#[test]
+fn a_custom_workload_gets_texts_as_texts() {
+    let reply = "*4\r\n$4\r\nnull\r\n$3\r\n[1]\r\n$3\r\n1e3\r\n$1\r\n7\r\n";
+    let Outcome::Ok(_, body) = outcome(&json!({"type": "get"}), "*1\r\n$3\r\nGET\r\n", reply) else {
+        panic!()
+    };
+    assert_eq!(body["value"], json!(["null", "[1]", "1e3", 7]));
 }

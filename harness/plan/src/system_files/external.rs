@@ -169,6 +169,10 @@ impl ExternalProgram for Program {
         Program::describe(self, kind)
     }
 
+    fn has_selectors(&self, kind: &str) -> bool {
+        Program::has_selectors(self, kind)
+    }
+
     fn describe_at(&self, kind: &str, host: &str, port: &str) -> String {
         Program::describe_at(self, kind, host, port)
     }

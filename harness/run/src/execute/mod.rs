@@ -417,6 +417,8 @@ fn perform(
     let trial_commands = trials.into_iter().filter_map(with_command).collect();
     let facts =
         Facts { info, rules, record, trial_commands, retry: settings.retry(&plan), ..Facts::default() };
+    // The verdict names a limit that has ended the run, and decides the exit code.
+    let failure = failure.filter(|error| !matches!(error, InterpreterError::BeyondLimit(_)));
     Ok(Performed { plan, stored_plan, facts, failure, trace })
 }
 
@@ -443,7 +445,8 @@ fn check_start(
                 folder,
             })
         }
-        Some(InterpreterError::World(_) | InterpreterError::Store(_)) | None => Ok(()),
+        Some(InterpreterError::World(_) | InterpreterError::Store(_) | InterpreterError::BeyondLimit(_))
+        | None => Ok(()),
     }
 }
 

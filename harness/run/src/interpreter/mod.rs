@@ -75,6 +75,9 @@ pub enum InterpreterError {
     /// A read before the first write has not shown the initial state. The text has the read and advice.
     #[error("{0}")]
     OldData(String),
+    /// A reply exceeds a limit of the harness. The history up to that reply is still checked.
+    #[error("{0}")]
+    BeyondLimit(String),
 }
 
 /// The result of an action whose error ends the run without being a violation of the system.

@@ -116,7 +116,9 @@ impl Clients<'_> {
                 | ReasonKind::Indeterminate
                 | ReasonKind::TimedOut
                 | ReasonKind::Unsent
-                | ReasonKind::Rejected,
+                | ReasonKind::Rejected
+                | ReasonKind::BeyondLimit
+                | ReasonKind::WrongFile,
             ) => SampleResult::Error,
         };
         let (op, malformed) = completion_of(self.workload(), now, process, &open, outcome);

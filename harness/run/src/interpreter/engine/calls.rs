@@ -15,7 +15,7 @@ use crate::interpreter::clients::Request;
 use crate::interpreter::clients::backoff::TIMEOUT_FACTOR;
 use crate::interpreter::faults::separate;
 use crate::interpreter::health::request_line;
-use crate::interpreter::health::selectors::{has_result, has_selectors, wrong_file};
+use crate::interpreter::health::selectors::{check_usable, has_result, has_selectors, wrong_file};
 use crate::interpreter::policy::Insight;
 use crate::interpreter::{Completed, Fallible, clients};
 use crate::progress::{Event, Phase};
@@ -67,6 +67,7 @@ impl Interpreter<'_> {
         }
         let raw_reply = self.raw_reply(&open.invocation, &outcome);
         let is_info = matches!(outcome, Outcome::Info(_));
+        let usable = check_usable(&open.invocation.f, &outcome);
         let mut completed =
             self.clients.complete(self.now(), process, open, outcome, self.world.call_limit());
         completed.reply = reply;
@@ -75,6 +76,9 @@ impl Interpreter<'_> {
             let error = completed.op.error.clone();
             let stored = self.write(Op { error: error.clone().or(raw_reply), ..completed.op })?;
             completed.op = Op { error, ..stored };
+        }
+        if !self.policy.is_by_hand {
+            usable?;
         }
         let ends_process = is_info || completed.op.kind == Kind::Info;
         self.clients.update_workload(&completed, ends_process);

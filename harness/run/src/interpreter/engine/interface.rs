@@ -24,6 +24,7 @@ use crate::interpreter::baseline::Baseline;
 use crate::interpreter::capabilities::scale_timeouts;
 use crate::interpreter::clients::Request;
 use crate::interpreter::health::RECOVERY;
+use crate::interpreter::health::selectors::check_usable;
 use crate::interpreter::policy::Policy;
 use crate::interpreter::recovery::Status;
 use crate::interpreter::{Completed, Fallible, Halt, Load, Report, Step, TICK};
@@ -87,11 +88,15 @@ impl<'a> Interpreter<'a> {
     /// Makes one call that is not an operation of the workload.
     pub(crate) fn request(&mut self, nodes: Vec<NodeId>, body: Body) -> Fallible<Outcome> {
         let own = self.clients.pool.new_process();
+        let kind = body.get("type").and_then(|kind| kind.as_str()).unwrap_or_default().to_owned();
         self.world.call(Call::new(own, nodes, body));
         loop {
             match self.world.poll(self.world.now() + TICK) {
                 Some(Event::Completion { process, outcome }) if process == own => {
                     self.world.end_process(own);
+                    if !self.policy.is_by_hand {
+                        check_usable(&kind, &outcome)?;
+                    }
                     return Ok(outcome);
                 }
                 Some(event) => drop(self.handle_event(event, &mut ())?),

@@ -44,8 +44,8 @@ fn operation_details(run: &Interpreter<'_>, invocation: &Invocation) -> [(String
     [("operation".into(), (*invocation.f).into()), ("request".into(), request.into())]
 }
 
-/// A request in the program's own protocol, if the system file has selectors for its reply.
-pub(super) fn described(run: &Interpreter<'_>, invocation: &Invocation) -> Option<String> {
+/// A request in the program's own protocol, if the protocol has names for requests.
+fn described(run: &Interpreter<'_>, invocation: &Invocation) -> Option<String> {
     run.policy().system_file?.describe(run.workload().request(invocation).body.get("type")?.as_str()?)
 }
 

@@ -117,7 +117,14 @@ impl Reader {
                         return Ok(true);
                     }
                 }
-                Some(ReasonKind::Declined | ReasonKind::Aborted | ReasonKind::Rejected) | None => {
+                Some(
+                    ReasonKind::Declined
+                    | ReasonKind::Aborted
+                    | ReasonKind::Rejected
+                    | ReasonKind::BeyondLimit
+                    | ReasonKind::WrongFile,
+                )
+                | None => {
                     return Ok(true);
                 }
             }

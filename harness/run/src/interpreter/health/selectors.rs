@@ -1,18 +1,18 @@
 //! Distinguishes a wrong system file from a wrong reply.
 //!
-//! A *selector* in the system file says where to find the result in a reply. Until a selector has matched at
-//! least one reply, a mismatch may be a mistake in the file, and is not reported as a violation. The same
-//! holds for the reply which says that a key does not exist.
+//! A *selector* in the system file says where to find the result in a reply. A query of SQL or of Redis counts
+//! as one. Until a selector has matched at least one reply, a mismatch may be a mistake in the file, and is
+//! not reported as a violation. The same holds for the reply which says that a key does not exist.
 
 use std::collections::BTreeMap;
 
 use rashomon_core::generator::Invocation;
 use rashomon_core::rpc::{MISSING, PENDING};
-use rashomon_core::{Anomaly, Outcome, Value};
+use rashomon_core::{Anomaly, Outcome, ReasonKind, Value};
 use rashomon_verdict::Failure;
 use rashomon_verdict::thresholds::MAX_REPLICA_LAG;
 
-use super::evidence::{described, request_line};
+use super::evidence::request_line;
 use crate::interpreter::{Fallible, Interpreter, InterpreterError, Report, Step, TICK, clients, serving};
 
 /// The system file counts as wrong after this many deferred replies to one operation.
@@ -121,9 +121,24 @@ pub(crate) fn wrong_file(reason: &str) -> InterpreterError {
     InterpreterError::NoService(rashomon_plan::secrets::redact(&text))
 }
 
+/// Fails if a client could not use the reply to the request `f`, for a reason that is not the program's. If the
+/// run went on, such requests would look like an outage.
+pub(crate) fn check_usable(f: &str, outcome: &Outcome) -> Fallible {
+    let Outcome::Info(reason) = outcome else { return Ok(()) };
+    let text = || format!("`{f}` through {}", reason.text);
+    match reason.kind {
+        ReasonKind::BeyondLimit => Err(InterpreterError::BeyondLimit(text())),
+        ReasonKind::WrongFile => Err(wrong_file(&text())),
+        _ => Ok(()),
+    }
+}
+
 /// Whether the file has selectors for the reply to this operation.
 pub(crate) fn has_selectors(run: &Interpreter<'_>, invocation: &Invocation) -> bool {
-    described(run, invocation).is_some()
+    run.policy().system_file.is_some_and(|file| {
+        let body = run.workload().request(invocation).body;
+        body.get("type").and_then(Value::as_str).is_some_and(|kind| file.has_selectors(kind))
+    })
 }
 
 /// Whether a reply has a result. An empty list or a missing key would fit a wrong selector as well.

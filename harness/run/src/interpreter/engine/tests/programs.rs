@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::rc::Rc;
+use std::sync::atomic::AtomicBool;
 use std::time::Duration;
 
 use rand::RngExt;
@@ -9,8 +10,9 @@ use rashomon_core::{Call, ClientConnection, Outcome, Reason, ReasonKind, Seed, T
 use rashomon_results::{RunVerdict, Status};
 use serde_json::json;
 
-use super::{FakeWorld, Options, interpret_with, verdict};
+use super::{FakeWorld, Memory, NoObserver, Options, interpret_with, verdict};
 use crate::interpreter::fixtures::{NO_FAULTS, program};
+use crate::interpreter::{Interpreter, InterpreterError};
 
 const MS: Duration = Duration::from_millis(1);
 const TIMEOUT: Duration = Duration::from_secs(1);
@@ -62,6 +64,35 @@ pub(super) fn assert_verdict(verdict: &RunVerdict, status: Status, text: &str) {
     let details = format!("{:?} {:?} {:?}", verdict.checkers, verdict.problems, verdict.notes);
     assert_eq!(verdict.status, status, "{details}");
     assert!(details.contains(text), "{details}");
+}
+
+#[test]
+fn a_reply_that_clients_cannot_use_ends_the_run_and_is_no_outage() {
+    let run = |kind| {
+        let plan = program("records", "", ONE_KILL);
+        let mut world = FakeWorld::new(|_, _| None);
+        world.nodes.truncate(usize::from(plan.nodes));
+        world.answer = Box::new(move |now, call| {
+            let is_usable = !call.read_only || now < Time::ZERO + 4 * TIMEOUT;
+            let unusable = Outcome::Info(Reason { kind, text: "n1: the reason".into() });
+            Some((MS, if is_usable { serve_record(call) } else { unusable }))
+        });
+        let mut workload = (plan.system.workload("records").unwrap().make)();
+        let (mut memory, never) = (Memory::default(), AtomicBool::new(false));
+        let options = Options::default();
+        Interpreter::new(&mut world, workload.as_mut(), &plan, &mut memory, &mut NoObserver, &never, options)
+            .run(None)
+    };
+    assert_verdict(
+        &verdict(&run(ReasonKind::BeyondLimit).0),
+        Status::Unknown,
+        "`fetch` through n1: the reason",
+    );
+    let (_, failure) = run(ReasonKind::WrongFile);
+    assert!(
+        matches!(&failure, Some(InterpreterError::NoService(text)) if text.contains("the reason")),
+        "{failure:?}"
+    );
 }
 
 #[test]

@@ -2,9 +2,9 @@
 
 use std::io::Read;
 
-use rashomon_system_file::testing::parse;
-
 use super::*;
+
+mod bodies;
 
 /// How a server ends a connection after its replies.
 #[derive(Clone, Copy)]
@@ -22,7 +22,9 @@ fn serve(connections: Vec<(Vec<String>, End)>) -> (AnyServer, JoinHandle<Vec<Str
     (server(port), thread)
 }
 
-fn listen(connections: Vec<(Vec<String>, End)>) -> (u16, JoinHandle<Vec<String>>) {
+fn listen<R: AsRef<[u8]> + Send + 'static>(
+    connections: Vec<(Vec<R>, End)>,
+) -> (u16, JoinHandle<Vec<String>>) {
     let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).unwrap();
     let port = listener.local_addr().unwrap().port();
     let thread = std::thread::spawn(move || {
@@ -32,7 +34,7 @@ fn listen(connections: Vec<(Vec<String>, End)>) -> (u16, JoinHandle<Vec<String>>
             for reply in replies {
                 requests.push(request(&mut stream));
                 // The client closes the connection if a reply is too long.
-                let _ = stream.write_all(reply.as_bytes());
+                let _ = stream.write_all(reply.as_ref());
             }
             match end {
                 End::Close => {}
@@ -288,7 +290,9 @@ fn a_reply_may_come_in_chunks_but_not_without_end() {
         "HTTP/1.1 200 OK\r\nTransfer-Encoding: chunked\r\n\r\n6\r\n{\"valu\r\n5\r\ne\":3}\r\n0\r\n\r\n";
     ok(&read(chunked), &json!({"type": "read_ok", "value": 3}));
     let huge = format!("HTTP/1.1 200 OK\r\n\r\n{}", " ".repeat(5 * 1024 * 1024));
-    info(&read(&huge), "longer than");
+    unusable(&read(&huge), ReasonKind::BeyondLimit, "longer than 4 MiB");
+    let error = read(&huge.replace("200 OK", "500 Oops"));
+    assert!(matches!(&error, Outcome::Info(reason) if reason.kind == ReasonKind::Indeterminate), "{error:?}");
 }
 
 #[test]
