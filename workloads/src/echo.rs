@@ -10,6 +10,8 @@ use crate::workload::{Request, RequestExample, ValuesPerReply, Workload, Workloa
 #[derive(Debug, Default)]
 pub struct Echo {
     last: u64,
+    /// Whether the number is part of a string.
+    has_text: bool,
 }
 
 impl Echo {
@@ -27,15 +29,22 @@ impl Echo {
         values_per_reply: Some(ValuesPerReply::Fixed(1)),
         ..WorkloadInfo::DEFAULT
     };
+
+    /// Creates the workload with strings in its requests, since programs for Maelstrom may accept nothing else.
+    pub fn with_text() -> Echo {
+        Echo { last: 0, has_text: true }
+    }
+
+    fn invocation(&self, number: u64) -> Invocation {
+        let value = if self.has_text { format!("Please echo {number}").into() } else { number.into() };
+        Invocation { f: "echo".into(), key: None, value, node: None }
+    }
 }
 
 impl Generator<Invocation> for Echo {
     fn next(&mut self, context: &mut GeneratorContext<'_>) -> Next<Invocation> {
         self.last += 1;
-        Next::Do(
-            context.thread(),
-            Invocation { f: "echo".into(), key: None, value: self.last.into(), node: None },
-        )
+        Next::Do(context.thread(), self.invocation(self.last))
     }
 
     fn update(&mut self, _thread: usize, _op: &Op) {}
@@ -52,6 +61,6 @@ impl Workload for Echo {
     }
 
     fn final_reads(&self) -> Vec<Invocation> {
-        vec![Invocation { f: "echo".into(), key: None, value: (self.last + 1).into(), node: None }]
+        vec![self.invocation(self.last + 1)]
     }
 }

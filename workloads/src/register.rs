@@ -32,8 +32,8 @@ pub struct Register {
     has_cas: bool,
     /// For a program, the number of `cas` operations on keys with a known value.
     cas_count: Option<u64>,
-    /// Whether requests have integers as keys, as Maelstrom's do.
-    has_integer_keys: bool,
+    /// Whether keys and `from` are always integers, as in the requests of Maelstrom.
+    has_only_integers: bool,
 }
 
 const READS: WorkloadOption = Reads.of(50, (10, 90));
@@ -145,14 +145,14 @@ impl Register {
             may_be_stale: false,
             has_cas: true,
             cas_count: None,
-            has_integer_keys: false,
+            has_only_integers: false,
         }
     }
 
-    /// Creates the workload with integer keys in its requests, since programs for Maelstrom may accept
-    /// nothing else.
+    /// Creates the workload with integers as keys and without a `cas` from `null`, since programs for
+    /// Maelstrom may accept nothing else.
     pub fn with_integer_keys() -> Register {
-        Register { has_integer_keys: true, ..Register::new() }
+        Register { has_only_integers: true, ..Register::new() }
     }
 
     /// Counts a `cas` on a key with a known value, and decides whether it expects another value.
@@ -214,6 +214,8 @@ impl Generator<Invocation> for Register {
             Choice::Write(60..) if may_cas => {
                 let to = self.numbers.draw_after(old, context.rng);
                 let from = old.map(|old| if self.must_cas_fail() { to + 1 } else { old });
+                // No client writes 0, so a key that is still missing has to refuse it.
+                let from = from.or(self.has_only_integers.then_some(0));
                 Invocation::new("cas", key, vec![Value::from(from), to.into()])
             }
             Choice::Write(_) => Invocation::new("write", key, self.numbers.draw_after(old, context.rng)),
@@ -245,7 +247,7 @@ impl Generator<Invocation> for Register {
 impl Workload for Register {
     fn request(&self, invocation: &Invocation) -> Request {
         let name = invocation.key.clone().unwrap_or_default();
-        let number = name.parse::<u64>().ok().filter(|_| self.has_integer_keys);
+        let number = name.parse::<u64>().ok().filter(|_| self.has_only_integers);
         Register::plain_request(invocation, number.map_or_else(|| name.into(), Value::from))
     }
 
@@ -360,6 +362,14 @@ mod tests {
         let read = Invocation::new("read", "7", Value::Null);
         assert_eq!(Register::new().request(&read).body["key"], "7");
         assert_eq!(Register::with_integer_keys().request(&read).body["key"], 7);
+    }
+
+    #[test]
+    fn a_program_for_maelstrom_gets_no_cas_from_null() {
+        let is_from_null = |one: &Invocation| one.f == "cas" && one.value[0].is_null();
+        let asked = asked_of(&mut Register::with_integer_keys(), 100);
+        assert!(asked.iter().any(|one| one.f == "cas") && !asked.iter().any(is_from_null));
+        assert!(invocations(100).iter().any(is_from_null));
     }
 
     #[test]

@@ -21,7 +21,7 @@ impl Program for Echo {
         let value = request.body["echo"].clone();
         let last = std::mem::replace(&mut self.last, value.clone());
         match &*self.bug {
-            "chatter" => println!("request {value}"),
+            "chatter" => println!("request {}", value.as_str().unwrap_or_default()),
             "crash" => panic!("this program has the bug `crash`"),
             _ => {}
         }

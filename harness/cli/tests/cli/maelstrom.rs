@@ -19,7 +19,7 @@ fn rashomon(workload: &str, bin: &Path, flags: &[&str], arguments: &[&str]) -> O
 
 /// Runs an example for a few seconds. Returns the exit code, the verdict, and the names of the anomalies.
 fn run(workload: &str, flags: &[&str], arguments: &[&str]) -> (Option<i32>, Value, Vec<String>) {
-    let usual = ["--rate", "200", "--concurrency", "2n", "--settle", "1"];
+    let usual = ["--rate", "200", "--concurrency", "2n", "--settle", "1s"];
     let short = ["--time-limit", "3"].iter().filter(|_| !flags.contains(&"--time-limit"));
     let flags: Vec<&str> = usual.iter().chain(short).chain(flags).copied().collect();
     let output = rashomon(workload, &example("maelstrom"), &flags, arguments);
@@ -60,6 +60,33 @@ fn unique_ids() {
 fn a_partition_of_nodes_that_never_talk_to_each_other_is_a_note() {
     let (code, verdict, _) = run("unique-ids", &PARTITIONS, &["unique-ids"]);
     assert_eq!((code, verdict["notes"][0]["kind"].as_str()), (Some(0), Some("idle-fault")), "{verdict:#}");
+}
+
+#[test]
+fn a_partition_of_one_node_is_not_tested() {
+    let flags = [&PARTITIONS[..], &["--node-count", "1", "--time-limit", "0.5"]].concat();
+    let (code, verdict, _) = run("unique-ids", &flags, &["unique-ids"]);
+    assert_eq!(
+        (code, verdict["untested_faults"][0]["kind"].as_str()),
+        (Some(0), Some("partition")),
+        "{verdict:#}"
+    );
+}
+
+#[test]
+fn a_node_receives_the_fields_and_types_that_maelstrom_sends() {
+    let flags = ["--node-count", "2", "--rate", "100", "--time-limit", "0.3", "--log-net-recv"];
+    for (workload, field, fits) in
+        [("echo", "echo", Value::is_string as fn(&Value) -> bool), ("lin-kv", "from", Value::is_u64)]
+    {
+        let log = rashomon(workload, &example("maelstrom"), &flags, &[workload]).stderr;
+        let log = String::from_utf8(log).unwrap();
+        let received = log.lines().filter_map(|line| line.split_once(" received {"));
+        let messages: Vec<Value> = received.map(|(_, rest)| format!("{{{rest}").parse().unwrap()).collect();
+        assert!(messages.iter().all(|message| message["id"].is_u64()), "{log}");
+        let values: Vec<_> = messages.iter().filter_map(|message| message["body"].get(field)).collect();
+        assert!(!values.is_empty() && values.into_iter().all(fits), "{log}");
+    }
 }
 
 #[test]
@@ -139,7 +166,7 @@ fn what_is_no_message_is_reported() {
     let (code, verdict, _) = run("echo", &["--node-count", "1"], &["echo", "chatter"]);
     let checks = verdict["checkers"].to_string();
     assert!(code == Some(1) && checks.contains("this is not JSON"), "{checks}");
-    assert!(checks.contains("`request 1`"), "{checks}");
+    assert!(checks.contains("`request Please echo 1`"), "{checks}");
 }
 
 /// Runs something that cannot work, and returns the exit code and the error.
@@ -155,6 +182,19 @@ fn a_program_that_does_not_start_is_reported_with_its_last_lines() {
     assert!(text.contains("  no disk"), "{text}");
     let (code, text) = error("echo", "/bin/sh", &[], &["-c", "echo Hello; cat > /dev/null"]);
     assert!(code == Some(254) && text.contains("this is not JSON") && text.contains("`Hello`"), "{text}");
+}
+
+#[test]
+fn a_reply_beyond_our_limits_makes_the_verdict_unknown() {
+    let reply = |dest: &str, fields: &str| {
+        format!(r#"read -r line; echo '{{"src":"n0","dest":"{dest}","body":{{{fields}}}}}'"#)
+    };
+    let deep = format!(r#""type":"echo_ok","in_reply_to":2,"echo":{}{}"#, "[".repeat(200), "]".repeat(200));
+    let script =
+        [&reply("c0", r#""type":"init_ok","in_reply_to":1"#), &reply("c1", &deep), "cat >&2"].join("; ");
+    let output = rashomon("echo", Path::new("/bin/sh"), &["--node-count", "1"], &["-c", &script]);
+    let verdict = String::from_utf8(output.stdout).unwrap();
+    assert!(output.status.code() == Some(2) && verdict.contains("128 levels of JSON"), "{verdict}");
 }
 
 #[test]

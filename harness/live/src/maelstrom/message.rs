@@ -54,16 +54,21 @@ impl<'a> Message<'a> {
 }
 
 /// Writes a message as a line.
-pub(super) fn line(src: &str, dest: &str, body: &Body) -> Vec<u8> {
+pub(super) fn line(src: &str, dest: &str, body: &impl Serialize) -> Vec<u8> {
     #[derive(Serialize)]
-    struct Written<'a> {
+    struct Written<'a, B> {
         src: &'a str,
         dest: &'a str,
-        body: &'a Body,
+        body: &'a B,
     }
     let mut line = serde_json::to_vec(&Written { src, dest, body }).expect("JSON can be written as JSON");
     line.push(b'\n');
     line
+}
+
+/// Adds an `id` to a [`line`]. Maelstrom gives one to each message that it delivers, and programs may require it.
+pub(super) fn with_id(line: &[u8], id: u64) -> Vec<u8> {
+    [format!(r#"{{"id":{id},"#).as_bytes(), &line[1..]].concat()
 }
 
 #[cfg(test)]
@@ -95,8 +100,9 @@ mod tests {
 
     #[test]
     fn a_number_out_of_range_is_an_error() {
-        let message = Message::parse(br#"{"src":"n1","dest":"c1","body":{"value":1e999}}"#).unwrap();
-        assert!(message.body().unwrap_err().contains("number out of range"));
+        let message =
+            Message::parse(br#"{"src":"n1","dest":"c1","body":{"value":1e99999999999999999999}}"#).unwrap();
+        assert!(message.body().unwrap_err().contains("exponent"));
     }
 
     proptest! {

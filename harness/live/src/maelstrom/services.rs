@@ -12,7 +12,6 @@ use std::collections::{BTreeMap, BTreeSet};
 use rand::RngExt;
 use rashomon_core::rpc::{Body, ErrorCode, RpcError};
 use rashomon_core::{Rng, Seed, Value};
-use serde::Deserialize;
 
 /// How many states before the latest a client of `seq-kv` may see.
 const WINDOW: u64 = 32;
@@ -29,28 +28,30 @@ pub(super) struct Services {
     next_timestamp: u64,
 }
 
-/// A request to a key-value store.
-#[derive(Debug, Deserialize)]
-#[serde(tag = "type", rename_all = "kebab-case")]
+/// A request to a key-value store. As in Maelstrom, a missing field is `null`: programs in Go may leave out a 0.
+#[derive(Debug)]
 enum ServiceRequest {
-    Read {
-        key: Value,
-    },
-    Write {
-        key: Value,
-        value: Value,
-    },
-    Cas {
-        key: Value,
-        #[serde(default)]
-        from: Value,
-        to: Value,
-        #[serde(default)]
-        create_if_not_exists: bool,
-    },
+    Read { key: Value },
+    Write { key: Value, value: Value },
+    Cas { key: Value, from: Value, to: Value, create_if_not_exists: bool },
 }
 
 impl ServiceRequest {
+    fn parse(mut body: Body) -> Option<ServiceRequest> {
+        let mut field = |name: &str| body.remove(name).unwrap_or_default();
+        let key = field("key");
+        match field("type").as_str()? {
+            "read" => Some(ServiceRequest::Read { key }),
+            "write" => Some(ServiceRequest::Write { key, value: field("value") }),
+            "cas" => {
+                let create_if_not_exists =
+                    !matches!(field("create_if_not_exists"), Value::Null | Value::Bool(false));
+                Some(ServiceRequest::Cas { key, from: field("from"), to: field("to"), create_if_not_exists })
+            }
+            _ => None,
+        }
+    }
+
     fn key(&self) -> String {
         match self {
             ServiceRequest::Read { key }
@@ -59,7 +60,7 @@ impl ServiceRequest {
         }
     }
 
-    /// Applies the request to a key's current value. Returns the new value, if changed, and the reply.
+    /// Applies the request to a key's current value. Returns the value that it writes, if any, and the reply.
     fn apply(&self, current: Option<&Value>) -> Result<(Option<Value>, Body), RpcError> {
         let missing = || RpcError::new(ErrorCode::KeyDoesNotExist, "key does not exist");
         match self {
@@ -102,36 +103,42 @@ impl Services {
         }
     }
 
-    /// The reply of the service to a request of `client`.
-    pub(super) fn answer(&mut self, service: &str, client: &str, request: Body) -> Body {
+    /// The reply of the service to a request of `client`. As in Maelstrom, an unknown type gets none.
+    pub(super) fn answer(&mut self, service: &str, client: &str, request: Body) -> Option<Body> {
         if service == "lin-tso" {
-            if request.get("type").and_then(Value::as_str) != Some("ts") {
-                let text = "lin-tso serves only requests of type `ts`";
-                return RpcError::new(ErrorCode::NotSupported, text).to_body();
-            }
+            request.get("type").filter(|kind| *kind == "ts")?;
             self.next_timestamp += 1;
-            return reply("ts_ok", [("ts", (self.next_timestamp - 1).into())]);
+            return Some(reply("ts_ok", [("ts", (self.next_timestamp - 1).into())]));
         }
-        let answer = rashomon_core::rpc::parse_request(request).and_then(|request| match service {
-            "lin-kv" => self.linearizable.answer(&request, self.linearizable.latest),
+        let request = ServiceRequest::parse(request)?;
+        let answer = match service {
+            "lin-kv" => self.linearizable.answer(&request),
             "seq-kv" => self.answer_sequentially(client, &request),
             _ => self.replicated.answer(&request, &mut self.rng),
-        });
-        answer.unwrap_or_else(|error| error.to_body())
+        };
+        Some(answer.unwrap_or_else(|error| error.to_body()))
     }
 
     /// Answers a request to `seq-kv` from a random recent state that is not older than the last state this
-    /// client saw. A request that would change that state is applied to the latest state instead.
+    /// client saw. A request that would change that state is applied to the latest state instead. So a write
+    /// of the value that the old state has succeeds, and has no effect.
     fn answer_sequentially(&mut self, client: &str, request: &ServiceRequest) -> Result<Body, RpcError> {
         let store = &mut self.sequential;
         let seen = self.seen.entry(client.to_owned()).or_default();
         let oldest = store.latest.saturating_sub(WINDOW).max(*seen);
         let state = self.rng.random_range(oldest..=store.latest);
-        let changes = matches!(request.apply(store.at(&request.key(), state)), Ok((Some(_), _)));
-        let state = if changes { store.latest } else { state };
-        let answer = store.answer(request, state);
-        *seen = if changes { store.latest } else { state };
-        answer
+        let old = store.at(&request.key(), state);
+        match request.apply(old) {
+            Ok((Some(new), _)) if Some(&new) != old => {
+                let answer = store.answer(request);
+                *seen = store.latest;
+                answer
+            }
+            unchanged => {
+                *seen = state;
+                unchanged.map(|(_, reply)| reply)
+            }
+        }
     }
 }
 
@@ -151,11 +158,10 @@ impl Store {
         values.iter().rev().find(|(since, _)| *since <= state).map(|(_, value)| value)
     }
 
-    /// Answers a request from the state with this number. For a request that changes a value, `state` must be
-    /// the latest state.
-    fn answer(&mut self, request: &ServiceRequest, state: u64) -> Result<Body, RpcError> {
+    /// Answers a request from the latest state.
+    fn answer(&mut self, request: &ServiceRequest) -> Result<Body, RpcError> {
         let key = request.key();
-        let (change, reply) = request.apply(self.at(&key, state))?;
+        let (change, reply) = request.apply(self.at(&key, self.latest))?;
         if let Some(value) = change {
             self.latest += 1;
             let oldest = self.latest.saturating_sub(WINDOW);
@@ -226,7 +232,7 @@ mod tests {
 
     fn ask(services: &mut Services, service: &str, client: &str, request: Value) -> Value {
         let Value::Object(request) = request else { panic!("a request is an object") };
-        services.answer(service, client, request).into()
+        services.answer(service, client, request).map_or(Value::Null, Value::Object)
     }
 
     fn write(services: &mut Services, service: &str, value: u64) {
@@ -249,11 +255,12 @@ mod tests {
         assert_eq!(ask(cas(0, 5, true)), json!({"type": "cas_ok"}));
         assert_eq!(code(ask(cas(4, 6, true))), Some(22));
         assert_eq!(ask(json!({"type": "read", "key": [1, "a"]})), json!({"type": "read_ok", "value": 5}));
-        assert_eq!(code(ask(json!({"type": "write", "key": 1}))), Some(12));
+        assert_eq!(ask(json!({"type": "write", "key": 1})), json!({"type": "write_ok"}));
+        assert_eq!(ask(json!({"type": "read", "key": 1})), json!({"type": "read_ok", "value": null}));
         let without_from = json!({"type": "cas", "key": 2, "to": 1, "create_if_not_exists": true});
         assert_eq!(ask(without_from.clone()), json!({"type": "cas_ok"}));
         assert_eq!(code(ask(without_from)), Some(22));
-        assert_eq!(code(ask(json!({"type": "grow"}))), Some(10));
+        assert_eq!(ask(json!({"type": "grow"})), Value::Null);
     }
 
     #[test]
@@ -273,6 +280,23 @@ mod tests {
         let latest = (0..100).any(|_| read(&mut services, "seq-kv", "n3") == Some(300));
         assert!(latest, "the last write becomes visible");
         assert!(services.sequential.values["\"x\""].len() <= WINDOW as usize + 1);
+    }
+
+    #[test]
+    fn only_a_write_of_a_new_value_lets_a_client_of_the_sequential_store_catch_up() {
+        let stale_reads = |barrier: fn(u64) -> Value| {
+            let mut services = Services::new(Seed(1));
+            ask(&mut services, "seq-kv", "n2", json!({"type": "write", "key": "y", "value": 0}));
+            let is_stale = |value: &u64| {
+                write(&mut services, "seq-kv", *value);
+                assert_ne!(ask(&mut services, "seq-kv", "n2", barrier(*value))["type"], "error");
+                read(&mut services, "seq-kv", "n2") != Some(*value)
+            };
+            (1..100).filter(is_stale).count()
+        };
+        assert!(stale_reads(|_| json!({"type": "cas", "key": "y", "from": 0, "to": 0})) > 0);
+        assert!(stale_reads(|_| json!({"type": "write", "key": "y", "value": 0})) > 0);
+        assert_eq!(stale_reads(|new| json!({"type": "write", "key": "y", "value": new})), 0);
     }
 
     #[test]

@@ -53,6 +53,8 @@ pub struct MaelstromWorld {
     services: Services,
     /// How many messages went to the services and back.
     service_messages: u64,
+    /// How many messages were written to nodes.
+    written: u64,
     clients: OpenCalls,
     events: VecDeque<Event>,
     pub(super) faults: FaultRecord,
@@ -147,6 +149,7 @@ impl MaelstromWorld {
             network: Messages::new(config.seed, config.latency, config.tracer.clone()),
             services: Services::new(config.seed.split("services")),
             service_messages: 0,
+            written: 0,
             clients: OpenCalls::new(config.timeout, stalls.clock()),
             stalls,
             events: VecDeque::new(),
@@ -241,8 +244,8 @@ impl MaelstromWorld {
         while let Some(delivery) = self.network.arrived(now) {
             self.arrives(delivery, now);
         }
-        for process in self.clients.late(now) {
-            self.end_call(process, Attempt::Indeterminate("timed out".to_owned()).timed_out());
+        for (process, attempt) in self.clients.late(now) {
+            self.end_call(process, attempt);
         }
         self.end_late_starters(now);
         self.flush_all();
@@ -276,6 +279,8 @@ impl MaelstromWorld {
     /// held until the node is ready.
     fn write(&mut self, node: NodeId, line: &[u8], later: bool) {
         let shows = self.config.shows.received;
+        let line = &message::with_id(line, self.written);
+        self.written += 1;
         let member = self.member(node);
         let Some(process) = member.process() else { return };
         if shows {
@@ -327,7 +332,7 @@ impl MaelstromWorld {
 
     /// Handles a line that a node has written. An error says why the line is not a message to an existing
     /// receiver.
-    fn receive(&mut self, node: NodeId, mut text: Vec<u8>) -> Result<(), (String, Vec<u8>)> {
+    fn receive(&mut self, node: NodeId, text: Vec<u8>) -> Result<(), (String, Vec<u8>)> {
         if self.config.shows.sent {
             let shown = rashomon_adapters::secrets::redact(&String::from_utf8_lossy(&text));
             eprintln!("{node} sent {}", rashomon_core::inert(&shown, false));
@@ -342,14 +347,15 @@ impl MaelstromWorld {
             let result = message.body().and_then(|reply| self.handle_start(node, &reply));
             return result.map_err(|reason| (reason, text));
         } else if let Some(service) = Services::NAMES.iter().find(|name| **name == dest) {
-            self.service_messages += 2;
+            self.service_messages += 1;
             let request = match message.body() {
                 Ok(request) => request,
                 Err(reason) => return Err((reason, text)),
             };
-            let msg_id = request.get("msg_id").cloned();
-            let mut reply = self.services.answer(service, &message.src, request);
-            reply.extend(msg_id.map(|id| ("in_reply_to".to_owned(), id)));
+            let msg_id = request.get("msg_id").cloned().unwrap_or_default();
+            let Some(mut reply) = self.services.answer(service, &message.src, request) else { return Ok(()) };
+            self.service_messages += 1;
+            reply.insert("in_reply_to".to_owned(), msg_id);
             self.network.deliver(now, node, message::line(service, &message.src, &reply));
             return Ok(());
         } else if self.clients.process(dest).is_some() {
@@ -361,8 +367,7 @@ impl MaelstromWorld {
         };
         let link = Link { from: node, to };
         let fate = self.network.route(now, link, text.len(), || message.kind());
-        text.push(b'\n');
-        self.network.forward(link, &fate, &text);
+        self.network.forward(link, &fate, &message::line(&message.src, dest, &message.body));
         Ok(())
     }
 

@@ -162,9 +162,12 @@ fn fraction(text: &str) -> Result<f64, String> {
     fraction.ok_or_else(|| "it must be a number from 0 to 1, or `total`".to_owned())
 }
 
-/// Parses a positive number of seconds, up to one day.
+/// Parses a positive time of up to one day. A number without a unit counts seconds, as in Maelstrom.
 fn seconds(text: &str) -> Result<Duration, String> {
-    let seconds: f64 = text.parse().map_err(|_| "it must be a number of seconds".to_owned())?;
+    let seconds: f64 = text
+        .parse()
+        .or_else(|_| humantime::parse_duration(text).map(|time| time.as_secs_f64()))
+        .map_err(|_| "it must be a number of seconds, or a time such as 500ms".to_owned())?;
     match Duration::try_from_secs_f64(seconds) {
         Ok(time) if !time.is_zero() && time <= Duration::from_hours(24) => Ok(time),
         _ => Err("it must be above zero and at most a day".to_owned()),

@@ -11,8 +11,9 @@ use rashomon_core::{DiskKind, FabricKind, Family, FaultKind, Map, Need, NodeId, 
 use rashomon_live::maelstrom::{Latency, LatencyDistribution, MaelstromConfig, Shown, Topology};
 use rashomon_plan::registry::{self, unknown};
 use rashomon_plan::{Environment, Mixes, Nemesis, Plan, Random, Simulation, System, SystemKind, Timed};
+use rashomon_results::UntestedFault;
 use rashomon_run::MaelstromTest;
-use rashomon_workloads::Register;
+use rashomon_workloads::{Echo, Register, Workload};
 
 use self::flags::{Distribution, MaelstromTestArguments, Shape};
 use crate::driver::Driver;
@@ -83,11 +84,24 @@ fn planned(arguments: &MaelstromTestArguments) -> Result<MaelstromTest, String> 
         .find(|known| known.name == arguments.workload)
         .ok_or_else(|| unknown("workload", &arguments.workload, names))?;
     let workload = registry::workload(known.workload).expect("every workload of the table exists");
-    let clients =
-        if known.name == "lin-kv" { Box::new(Register::with_integer_keys()) } else { (workload.make)() };
+    let clients: Box<dyn Workload> = match known.name {
+        "echo" => Box::new(Echo::with_text()),
+        "lin-kv" => Box::new(Register::with_integer_keys()),
+        _ => (workload.make)(),
+    };
     let nodes: Vec<NodeId> = match arguments.node_count {
         Some(count) => (0..count).map(NodeId).collect(),
         None => NodeId::first(5),
+    };
+    // Like Maelstrom, a test of one node accepts a partition, which then has nothing to cut.
+    let (kinds, without_links): (Vec<_>, Vec<_>) =
+        faults(&arguments.nemesis)?.into_iter().partition(|kind| nodes.len() >= kind.spec().min_nodes.into());
+    let untested = |kind| UntestedFault {
+        kind,
+        possible: false,
+        partial: false,
+        reason: "it needs at least two nodes".to_owned(),
+        no_time: false,
     };
     let plan = Plan {
         system: Arc::new(System {
@@ -102,7 +116,7 @@ fn planned(arguments: &MaelstromTestArguments) -> Result<MaelstromTest, String> 
         fabric: FabricKind::default(),
         disk: DiskKind::default(),
         machine: rashomon_run::LOCAL_MACHINE,
-        impossible_faults: Vec::new(),
+        impossible_faults: without_links.into_iter().map(untested).collect(),
         has_drawn_faults: false,
         workload: known.name.to_owned(),
         time_limit: arguments.time_limit,
@@ -126,10 +140,7 @@ fn planned(arguments: &MaelstromTestArguments) -> Result<MaelstromTest, String> 
         given: Box::default(),
         options: Map::new(),
         simulation: Simulation::default(),
-        nemesis: Nemesis::Random(Random::timed(
-            faults(&arguments.nemesis, nodes.len())?,
-            Timed::every(arguments.nemesis_interval),
-        )),
+        nemesis: Nemesis::Random(Random::timed(kinds, Timed::every(arguments.nemesis_interval))),
     };
     let latency = Latency {
         mean: Duration::from_millis(arguments.latency.into()),
@@ -224,7 +235,7 @@ fn mix(arguments: &MaelstromTestArguments, known: &Known) -> Result<Mix, String>
 
 /// Parses the value of `--nemesis`. Fails with the reason if one of the faults cannot be injected in this
 /// test.
-fn faults(text: &str, nodes: usize) -> Result<Vec<FaultKind>, String> {
+fn faults(text: &str) -> Result<Vec<FaultKind>, String> {
     let list = rashomon_plan::parse_kinds(text, &[]).map_err(|reason| format!("--nemesis: {reason}"))?;
     let mut kinds = list.kinds;
     kinds.retain(|kind| !(kind.is_operational() && list.implied.contains(kind)));
@@ -237,7 +248,6 @@ fn faults(text: &str, nodes: usize) -> Result<Vec<FaultKind>, String> {
             kind if kind.spec().needs == Need::Clocks => "the program uses the clock of this machine",
             FaultKind::Membership => "the protocol has no request that changes the members of a cluster",
             kind if kind.is_operational() => "it needs a program with a system file",
-            kind if nodes < kind.spec().min_nodes.into() => "it needs at least two nodes",
             _ => continue,
         };
         return Err(format!("--nemesis: {kind} is not possible: {reason}"));
