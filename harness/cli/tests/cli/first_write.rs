@@ -92,3 +92,8 @@ fn a_register_that_begins_at_zero_needs_missing_if() {
     test(zero, "").exits(254).logs("reads as 0").logs(r#"missing-if = { "/value" = 0 }"#);
     test(&format!("{zero}\nclient.http.missing-if = {{ '/value' = 0 }}"), "").exits(0);
 }
+
+#[test]
+fn a_malformed_reply_to_a_first_read_is_a_violation() {
+    test("settings.behaviour = 'first-read-is-empty'", "").exits(1).prints("`value` is not an integer");
+}

@@ -4,7 +4,7 @@ use std::io::{self, BufReader, Read, Write};
 use std::net::{SocketAddr, TcpListener, TcpStream};
 use std::path::Path;
 use std::sync::Mutex;
-use std::sync::atomic::{AtomicUsize, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::time::{Duration, Instant};
 use std::{fs, process, thread};
 
@@ -13,6 +13,8 @@ use rustix::time::{ClockId, clock_gettime};
 
 use crate::http::{self, PORT, Reply, Upstream};
 use crate::log::{Durability, Log};
+
+static HAS_READ: AtomicBool = AtomicBool::new(false);
 
 struct Node {
     behaviour: &'static str,
@@ -236,6 +238,9 @@ impl Node {
             return (
                 200,
                 match self.behaviour {
+                    "first-read-is-empty" if !HAS_READ.swap(true, Ordering::Relaxed) => {
+                        r#"{"value":""}"#.to_owned()
+                    }
                     "plain-text" => value.to_owned(),
                     "cuts-values" => format!("{value:.100}"),
                     _ => format!(r#"{{"value":{value}}}"#),

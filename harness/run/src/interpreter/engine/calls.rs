@@ -234,16 +234,36 @@ impl Interpreter<'_> {
     ) -> Fallible {
         let anomaly = if is_damaged { "damaged-value" } else { "malformed-reply" };
         let node = op.node.as_deref().unwrap_or_default();
-        let text = format!("{node} claimed that `{}` succeeded, but {reason}", op.f);
-        let mut failure = Failure::new(Class::MalformedReply, anomaly, &text);
-        failure.anomaly.evidence.insert(0, request_line(self, &open.invocation));
+        let failure = self.wrong_reply(anomaly, node, &open.invocation, reason);
         let failure = if open.is_recorded { failure.shown_by(op) } else { failure };
         let may_be_missing =
             open.is_read && op.key.is_some() && !self.baseline.writes.had_key(op.key.as_ref(), open.invoked);
-        if is_damaged || !has_selectors(self, &open.invocation) {
+        if is_damaged {
+            self.fail("replies", failure);
+            return Ok(());
+        }
+        self.report_malformed(&open.invocation, failure, may_be_missing)
+    }
+
+    /// Reports a malformed reply to a read before the first write, which the history does not have.
+    pub(crate) fn report_first_reply(&mut self, node: NodeId, read: &Invocation, reason: &str) -> Fallible {
+        let failure = self.wrong_reply("malformed-reply", &node.to_string(), read, reason);
+        self.report_malformed(read, failure, true)
+    }
+
+    fn wrong_reply(&self, anomaly: &str, node: &str, asked: &Invocation, reason: &str) -> Failure {
+        let text = format!("{node} claimed that `{}` succeeded, but {reason}", asked.f);
+        let mut failure = Failure::new(Class::MalformedReply, anomaly, &text);
+        failure.anomaly.evidence.insert(0, request_line(self, asked));
+        failure
+    }
+
+    /// Reports a malformed reply now, or once it is clear that the system file is not the cause.
+    fn report_malformed(&mut self, asked: &Invocation, failure: Failure, may_be_missing: bool) -> Fallible {
+        if !has_selectors(self, asked) {
             self.fail("replies", failure);
         } else if let Some(failure) =
-            self.baseline.selectors.record_malformed(&op.f, failure, may_be_missing)?
+            self.baseline.selectors.record_malformed(&asked.f, failure, may_be_missing)?
         {
             self.fail("replies", failure);
         }

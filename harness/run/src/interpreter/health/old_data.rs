@@ -55,7 +55,7 @@ pub(crate) fn check_empty(run: &mut Interpreter<'_>) -> Step {
     let operations = u64::from(run.plan().rate).saturating_mul(run.plan().time_limit.as_secs());
     let operations = if run.plan().rate == 0 { u64::MAX } else { operations };
     let reads = first_reads(run.workload_mut(), operations);
-    let mut reader = Reader { advice, attempts: 0 };
+    let mut reader = Reader { advice, attempts: 0, has_malformed: false };
     let Some((first, others)) = reads.split_first() else { return Ok(()) };
     if !reader.await_service(run, first)? {
         let text = format!("`{}` gets no answer, so the run cannot look for old data", first.f);
@@ -101,6 +101,8 @@ struct Reader {
     /// How the user gets rid of old data.
     advice: &'static str,
     attempts: usize,
+    /// Whether a malformed reply has been reported. More would pass for a mistake in the system file.
+    has_malformed: bool,
 }
 
 impl Reader {
@@ -140,20 +142,23 @@ impl Reader {
         let node = servers[self.attempts % servers.len()];
         self.attempts += 1;
         let fields = data_fields(&request.body);
-        let result = if request.read_only {
+        let (result, malformed) = if request.read_only {
             read_unrecorded(run, read, NodeId::starting_at(node, &servers))?
         } else {
-            read_recorded(run, read, node)?
+            (read_recorded(run, read, node)?, None)
         };
-        let reply = match result {
-            Ok(reply) => reply,
-            Err(failure) => return Ok(failure),
-        };
+        let (reply, failure) = result.map_or_else(|failure| (Body::new(), failure), |reply| (reply, None));
         let begins_at_zero = COUNTERS.contains(&run.plan().workload.as_str());
         let data: Vec<&Value> =
             data(&reply, fields).filter(|value| !(begins_at_zero && is_zero(value))).collect();
         if data.is_empty() {
-            return Ok(None);
+            // The workload reads new keys too, so these replies must fit. Its other reads may never come this early.
+            let is_of_key = read.key.is_some() && request.body["type"] == "read";
+            if let Some((node, reason)) = malformed.filter(|_| is_of_key && !self.has_malformed) {
+                self.has_malformed = true;
+                run.report_first_reply(node, read, &redact(&reason))?;
+            }
+            return Ok(failure);
         }
         let (problem, advice) = if data.iter().all(|value| is_zero(value)) {
             ("a key that was never written reads as 0", missing_key_advice(run, "0"))
@@ -168,21 +173,32 @@ impl Reader {
     }
 }
 
-/// The reply to a read, or why there is none. A malformed reply has neither; the workload will get it too.
+/// The reply to a read, or why there is none. A reply without the result has neither.
 type ReadResult = Result<Body, Option<ReasonKind>>;
 
-/// Sends a read that is not in the history.
-fn read_unrecorded(run: &mut Interpreter<'_>, read: &Invocation, nodes: Vec<NodeId>) -> Step<ReadResult> {
+/// Sends a read that is not in the history. For a malformed reply, also returns its node and what is wrong.
+fn read_unrecorded(
+    run: &mut Interpreter<'_>,
+    read: &Invocation,
+    nodes: Vec<NodeId>,
+) -> Step<(ReadResult, Option<(NodeId, String)>)> {
     let mut outcome = run.request(nodes, run.workload().request(read).body)?;
     parse_strings(run.workload(), read, &mut outcome);
-    // This reply may be the only one that shows how the program says that a key is missing.
-    if matches!(&outcome, Outcome::Ok(_, reply) if run.workload().response(read, reply).is_ok()) {
-        run.record_match(&read.f, has_result(&outcome));
-    }
+    let has_result = has_result(&outcome);
     Ok(match outcome {
-        Outcome::Ok(_, reply) => Ok(reply),
-        Outcome::Fail(reason) | Outcome::Info(reason) => Err(Some(reason.kind)),
-        Outcome::Mismatch(..) | Outcome::Malformed(..) => Err(None),
+        Outcome::Ok(node, reply) => {
+            let wrong = run.workload().response(read, &reply).err();
+            if wrong.is_none() {
+                // This reply may be the only one that shows how the program says that a key is missing.
+                run.record_match(&read.f, has_result);
+            }
+            let text = |reason| format!("{reason}\nreply:   {}", Value::Object(reply.clone()));
+            let malformed = wrong.map(|reason| (node, text(reason)));
+            (Ok(reply), malformed)
+        }
+        Outcome::Malformed(node, reason) => (Err(None), Some((node, reason))),
+        Outcome::Fail(reason) | Outcome::Info(reason) => (Err(Some(reason.kind)), None),
+        Outcome::Mismatch(..) => (Err(None), None),
     })
 }
 
