@@ -10,7 +10,7 @@ use std::sync::LazyLock;
 
 use regex_lite::Regex;
 
-use super::detection::{is_secret, looks_generated, parts};
+use super::detection::{is_password_name, is_secret, looks_generated, parts};
 use super::registry::{Origin, add, keep_path, registry};
 use super::revealed;
 use super::variables::{define, look_up};
@@ -43,7 +43,26 @@ pub fn declare(name: &str, value: &str) {
 
 /// Like [`declare`], for a string whose name says nothing, such as a command.
 pub fn declare_within(text: &str) {
+    // In a command, a value ends with its word, whatever characters it has.
+    let words = shlex::split(text).unwrap_or_default();
+    for (position, word) in words.iter().enumerate() {
+        let next = words.get(position + 1).filter(|_| word.starts_with('-')).map(|next| (&**word, &**next));
+        if let Some((name, value)) = word.split_once('=').or(next)
+            && name.bytes().all(revealed::is_in_name)
+            && is_password_name(name)
+            && looks_generated(value)
+            && !is_reference(value)
+        {
+            declare(&name.trim_start_matches('-').replace("requirepass", "password"), value);
+        }
+    }
     declare("", text);
+}
+
+/// Whether a word stands for something else: a placeholder, a variable such as `$PASSWORD`, or the next flag.
+fn is_reference(word: &str) -> bool {
+    let is_variable = word.starts_with('$') && !word.contains(char::is_lowercase);
+    is_variable || word.contains('{') || word.starts_with("$(") || word.starts_with("--")
 }
 
 /// Like [`declare`], for a value that the test may never use.

@@ -52,6 +52,17 @@ fn stored(folder: &TempDir, name: &str) -> String {
 }
 
 #[test]
+fn a_password_in_a_command_ends_with_its_word() {
+    let words =
+        "--password=Hq7&Amp92kLmZ --password=Hq8(Zx81,QwTT --password -Zx82QwTT9k --db-pass $Dl7kq29ZxWm";
+    let command_line =
+        format!("node.command = 'sh start.sh {words} {{behaviour}} {{node}} {{ip}} {{dir}} {{first}}'");
+    let folder = store::folder(&command_line, PLAN);
+    fs::write(folder.path().join("start.sh"), "echo \"$@\"\nshift 6\nexec test-store \"$@\"").unwrap();
+    run_without(&["Amp92kLmZ", "Zx81", "Zx82QwTT9k", "Dl7kq29ZxWm"], &mut command(&folder, TEST)).exits(0);
+}
+
+#[test]
 fn a_password_in_the_file_is_hidden_and_the_copy_replays_with_its_variable() {
     let file = format!("settings.password = '{PASSWORD}'\nnode.files.conf.text = 'requirepass {PASSWORD}'");
     let folder = folder("echo \"using $1\"; grep -qF \"requirepass $1\" \"$5/conf\" || exit 3", &file);
