@@ -16,6 +16,9 @@ use rashomon_results::{RunFolder, StoreError, markdown};
 
 use crate::exit::CommandError;
 
+/// The extensions of system files, Compose files, plans and histories.
+const INPUT_EXTENSIONS: [&str; 8] = ["toml", "yaml", "yml", "json", "jsonl", "edn", "gz", "zst"];
+
 /// What is written to a file.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Output {
@@ -43,14 +46,19 @@ impl Output {
         let extension = file.extension().and_then(OsStr::to_str);
         match self {
             Output::Report => rashomon_report::is_report(head),
-            Output::Graphs => matches!(extension, Some("dot" | "gv")) || head.starts_with("// "),
+            Output::Graphs => {
+                matches!(extension, Some("dot" | "gv"))
+                    || head.starts_with("// ")
+                        && ["digraph", "No anomaly is a cycle"].iter().any(|part| head.contains(part))
+            }
             Output::Junit => extension == Some("xml") || head.starts_with("<?xml"),
-            // Any text can take a summary, unless it is the first file that a pattern such as `*.edn` matched.
+            // Any text can take a summary, unless it is in a format that we read, or the first file that a
+            // pattern such as `*.log` has matched.
             Output::Summary => {
                 let has_same_extension = |other: &PathBuf| other.extension() == file.extension();
-                matches!(extension, None | Some("md"))
-                    || markdown::is_summary(head)
-                    || named_files().filter(has_same_extension).count() < 2
+                let is_input = extension.is_some_and(|extension| INPUT_EXTENSIONS.contains(&extension))
+                    || named_files().filter(has_same_extension).count() > 1;
+                matches!(extension, None | Some("md")) || markdown::is_summary(head) || !is_input
             }
             Output::History => true,
         }

@@ -173,8 +173,8 @@ fn bad_input_exits_254_and_names_file_line_and_reason() {
 #[test]
 fn a_harness_that_cannot_work_exits_255_and_says_why() {
     let folder = folder();
-    written(&folder, "file", "");
-    run(&folder, "test raft --out file/below").exits(254).logs("file/below");
+    run(&folder, "test raft --out /proc/runs --junit junit.xml").exits(255).logs("/proc/runs");
+    assert!(std::fs::read_to_string(folder.path().join("junit.xml")).unwrap().contains("/proc/runs"));
 }
 
 #[test]

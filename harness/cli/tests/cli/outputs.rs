@@ -64,6 +64,8 @@ fn no_output_replaces_an_input_or_another_kind_of_file() {
         "check --summary a.edn b.edn",
         "check --junit a.edn",
         "check --summary a.edn",
+        "check . --summary a.edn",
+        "test --summary a.edn",
         "check a.edn --junit=link.xml",
         "check a.edn --report page.html",
         "check a.edn --junit both --summary both",
