@@ -49,18 +49,20 @@ const READS: [(&str, &[&str]); 15] = [
 /// The workloads whose keys begin at 0.
 const COUNTERS: [&str; 3] = ["counter", "g-counter", "pn-counter"];
 
-/// Returns an error if a read shows data.
-pub(crate) fn check_empty(run: &mut Interpreter<'_>) -> Step {
-    let Some(advice) = run.policy().old_data_advice else { return Ok(()) };
+/// Returns an error if a read shows data. Otherwise returns how long the check has taken, or zero without
+/// any answer. A system that answers keeps its whole timeout for the first write.
+pub(crate) fn check_empty(run: &mut Interpreter<'_>) -> Step<Duration> {
+    let Some(advice) = run.policy().old_data_advice else { return Ok(Duration::ZERO) };
     let operations = u64::from(run.plan().rate).saturating_mul(run.plan().time_limit.as_secs());
     let operations = if run.plan().rate == 0 { u64::MAX } else { operations };
     let reads = first_reads(run.workload_mut(), operations);
     let mut reader = Reader { advice, attempts: 0, has_malformed: false };
-    let Some((first, others)) = reads.split_first() else { return Ok(()) };
+    let Some((first, others)) = reads.split_first() else { return Ok(Duration::ZERO) };
+    let begun = run.now();
     if !reader.await_service(run, first)? {
         let text = format!("`{}` gets no answer, so the run cannot look for old data", first.f);
         run.report(Report::Warning(text));
-        return Ok(());
+        return Ok(Duration::ZERO);
     }
     let start = run.now();
     for (count, read) in (1..).zip(others) {
@@ -69,7 +71,7 @@ pub(crate) fn check_empty(run: &mut Interpreter<'_>) -> Step {
         }
         reader.read(run, read)?;
     }
-    Ok(())
+    Ok(run.elapsed(begun))
 }
 
 /// The reads of the keys that a run with this many operations is likely to use, in the order of their use.

@@ -34,8 +34,9 @@ pub(crate) fn await_first_write(run: &mut Interpreter<'_>) -> Step {
         return if run.plan().has_clients() { super::reach::learn_reach(run, program) } else { Ok(()) };
     }
     let timeout = run.baseline().warm_up_timeout;
-    let end = run.deadline(run.now(), timeout);
-    super::check_empty(run)?;
+    let begun = run.now();
+    let reading = super::check_empty(run)?;
+    let end = run.deadline(begun, timeout.saturating_add(reading));
     let mut pause = MAX_PAUSE / 64;
     let mut last = String::new();
     while !run.baseline().writes.has_any()
