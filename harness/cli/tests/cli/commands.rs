@@ -144,7 +144,7 @@ fn bad_input_exits_254_and_names_file_line_and_reason() {
     let folder = folder();
     written(&folder, "plan.json", "{\"version\":1,\n\"system\":\"raft\",\n\"workload\":\"registr\"}");
     written(&folder, "torn.jsonl", "{\"rashomon\":\"history\",\"version\":1}\n{\"index\":0}\n");
-    std::fs::write(folder.path().join("binary"), [0xff, 0xfe, 0x00]).unwrap();
+    std::fs::write(folder.path().join("binary"), [0x89, 0xfe, 0x00]).unwrap();
     let cases: [(&str, &str); 18] = [
         ("test rafft", "unknown system `rafft`; did you mean `raft`?"),
         ("test raft --bug local-raed", "did you mean `local-read`?"),
@@ -156,7 +156,7 @@ fn bad_input_exits_254_and_names_file_line_and_reason() {
         ("test --plan plan.json", "plan.json:3: unknown workload `registr` of raft"),
         ("test --plan nowhere.json", "nowhere.json"),
         ("check torn.jsonl", "torn.jsonl:2: missing field"),
-        ("check binary", "binary:1: this is not a history in a known format"),
+        ("check binary", "binary:1: this is not text"),
         ("sim raft --fabric tun", "`sim` cannot use --fabric"),
         ("chekc", "check"),
         ("test raft --rate -1", "invalid value '-1' for '--rate <RATE>'"),

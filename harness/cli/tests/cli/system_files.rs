@@ -26,7 +26,9 @@ fn parse(file: &str) -> Result<(), String> {
 
 fn files_below(folder: &Path) -> Vec<PathBuf> {
     let paths = fs::read_dir(folder).unwrap().map(|entry| entry.unwrap().path());
-    let paths = paths.filter(|path| !path.ends_with("target") && !path.is_symlink());
+    // The folder `versions` has the files of earlier releases.
+    let paths =
+        paths.filter(|path| !path.ends_with("target") && !path.ends_with("versions") && !path.is_symlink());
     paths.flat_map(|path| if path.is_dir() { files_below(&path) } else { vec![path] }).collect()
 }
 
