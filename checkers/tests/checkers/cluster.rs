@@ -376,7 +376,7 @@ fn free_room_goes_to_the_higher_priority_of_a_tenant() {
 #[test]
 fn hostile_values_and_small_budgets_are_unknown() {
     for field in ["run", "id", "app", "kind", "ordinal", "cpu", "mem", "state"] {
-        for garbage in [json!(-1), json!([]), json!(null), json!(1e30)] {
+        for garbage in [json!(-1), json!([]), json!(null), json!(1e-30)] {
             let verdict = check(&[inspect(1, &[with(run(0, 0, "task", "running"), field, garbage)])]);
             assert!(verdict.valid == Validity::Unknown && verdict.summary.contains(&format!("`{field}`")));
         }
