@@ -70,14 +70,16 @@ fn a_copy_shows_the_files_before_the_restart() {
 }
 
 fn clients_go_on_while_a_fault_waits_for_a_disk() {
-    let server = TcpListener::bind("127.0.0.1:0").unwrap();
-    let client = CLIENT.replace("{ip}:8000", &server.local_addr().unwrap().to_string());
+    // The port must be closed until the node has started.
+    let address = TcpListener::bind("127.0.0.1:0").unwrap().local_addr().unwrap();
+    let client = CLIENT.replace("{ip}:8000", &address.to_string());
     let mut cluster = TestCluster::with(1, |own| {
         *own = Config {
             disk: Some(rashomon_live::best_disk()),
             ..program("echo serving; exec sleep 1000", &client, own)
         };
     });
+    let server = TcpListener::bind(address).unwrap();
     let pid = cluster.world.pids()[&NodeId(1)];
     let data = format!("/proc/{pid}/root{}/nodes/n1/data", cluster.dir.path().display());
     // The disk cannot be unmounted until a request has arrived.

@@ -80,7 +80,7 @@ fn text_from_a_program_is_no_markup_and_no_formula() {
 fn only_comparable_cells_mark_a_difference() {
     let text = comparison(&SYSTEMS).markdown();
     for part in [
-        "| hops | 1 | 2 ↑ | 3 * | 4 | - | 5 |",
+        "| hops | 1 | 2 ↑ | 3 \\* | 4 | - | 5 |",
         "| level | strict |",
         "starved in 5 of 30",
         "busy did not keep the planned times in 5 of 5 runs",
