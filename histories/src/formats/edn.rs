@@ -21,10 +21,12 @@ pub(super) enum Edn {
     Bool(bool),
     /// An integer of at most 64 bits, or a float.
     Number(Number),
-    /// Any other number, in its one spelling: a longer integer, a ratio, or an exact decimal with its `M`.
+    /// Any other number, in its one spelling: a longer integer, a ratio, or a decimal fraction with its `M`.
     LongNumber(String),
     /// A string, or a character.
     Text(String),
+    /// A string in which half of a surrogate pair was replaced, and that half. It can only be a message.
+    DamagedText(String, u16),
     /// `:name`, without the colon.
     Keyword(String),
     /// A bare name.
@@ -57,9 +59,11 @@ impl Edn {
             Edn::Nil => Value::Null,
             Edn::Bool(yes) => Value::Bool(yes),
             Edn::Number(number) => Value::Number(number),
-            Edn::Text(text) | Edn::Keyword(text) | Edn::Symbol(text) | Edn::LongNumber(text) => {
-                Value::String(text)
-            }
+            Edn::Text(text)
+            | Edn::DamagedText(text, _)
+            | Edn::Keyword(text)
+            | Edn::Symbol(text)
+            | Edn::LongNumber(text) => Value::String(text),
             Edn::Sequence(list) => list.into_iter().map(Edn::into_json).collect(),
             Edn::Set(elements) => {
                 let mut elements: Vec<Value> = elements.into_iter().map(Edn::into_json).collect();
@@ -80,13 +84,17 @@ impl Edn {
         }
     }
 
-    /// Adds the long numbers and the strings of the value to those of its file.
+    /// Adds the long numbers and the strings of the value to those of its file. Fails if it cannot be kept exactly.
     pub(super) fn add_to(&self, numbers: &mut LongNumbers) -> Result<(), String> {
         match self {
             Edn::LongNumber(text) => numbers.add_number(text),
             Edn::Text(text) => numbers.add_string(text),
+            Edn::DamagedText(_, half) => Err(format!("`\\u{half:04x}` is only half of a character")),
             Edn::Sequence(list) | Edn::Set(list) => list.iter().try_for_each(|value| value.add_to(numbers)),
-            Edn::Map(entries) => entries.iter().try_for_each(|(_, value)| value.add_to(numbers)),
+            Edn::Map(entries) => entries.iter().try_for_each(|(key, value)| {
+                key.add_to(&mut LongNumbers::default())?;
+                value.add_to(numbers)
+            }),
             Edn::Tagged(_, value) => value.add_to(numbers),
             Edn::Nil | Edn::Bool(_) | Edn::Number(_) | Edn::Keyword(_) | Edn::Symbol(_) => Ok(()),
         }
@@ -228,18 +236,23 @@ impl<'a> EdnReader<'a> {
 
     fn string(&mut self) -> Result<Edn, EdnError> {
         self.bump();
-        let mut text = String::new();
+        let (mut text, mut half) = (String::new(), None);
         loop {
             match self.bump() {
                 None => return Err(self.wrong("the text ends inside a string")),
-                Some('"') => return Ok(Edn::Text(text)),
-                Some('\\') => text.push(self.escape()?),
+                Some('"') => break,
+                Some('\\') => text.push(self.escape(&mut half)?),
                 Some(next) => text.push(next),
             }
         }
+        Ok(match half {
+            None => Edn::Text(text),
+            Some(half) => Edn::DamagedText(text, half),
+        })
     }
 
-    fn escape(&mut self) -> Result<char, EdnError> {
+    /// The character after a backslash. Half of a surrogate pair is replaced, and noted in `half`.
+    fn escape(&mut self, half: &mut Option<u16>) -> Result<char, EdnError> {
         match self.bump() {
             Some('n') => Ok('\n'),
             Some('t') => Ok('\t'),
@@ -257,7 +270,10 @@ impl<'a> EdnReader<'a> {
                 }
                 let character =
                     char::decode_utf16([first].into_iter().chain(second)).next().and_then(Result::ok);
-                character.ok_or_else(|| self.wrong(format!("`\\u{first:04x}` is only half of a character")))
+                if character.is_none() {
+                    half.get_or_insert(first);
+                }
+                Ok(character.unwrap_or(char::REPLACEMENT_CHARACTER))
             }
             Some(other) => Err(self.wrong(format!("`\\{other}` is not an escape sequence of a string"))),
             None => Err(self.wrong("the text ends inside a string")),
@@ -362,12 +378,15 @@ impl<'a> EdnReader<'a> {
         }
     }
 
-    /// A number. Unlike in JSON, `1`, `1.0` and `1M` are different values.
+    /// A number. Unlike in JSON, `1` and `1.0` are different values. `1M` is the integer, since SQL
+    /// databases return sums and balances as decimals.
     fn number(&self, word: &str) -> Result<Edn, EdnError> {
         let unsupported = || self.wrong(format!("`{word:.80}` is not a supported number"));
         let decimal = word.trim_start_matches('+');
         if let Some(exact) = decimal.strip_suffix('M').filter(|_| !word.contains('r')) {
-            return Ok(Edn::LongNumber(format!("{}M", Decimal::parse(exact).ok_or_else(unsupported)?)));
+            let exact = Decimal::parse(exact).ok_or_else(unsupported)?.to_string();
+            let is_whole = !exact.contains(['.', 'e']);
+            return if is_whole { self.number(&exact) } else { Ok(Edn::LongNumber(format!("{exact}M"))) };
         }
         let decimal = decimal.strip_suffix('N').filter(|_| !word.contains('r')).unwrap_or(decimal);
         let (sign, unsigned) = decimal.strip_prefix('-').map_or((1, decimal), |rest| (-1, rest));
@@ -452,7 +471,8 @@ mod tests {
             (":a.b/c", json!("a.b/c")),
             ("\"a\\n\\\"\\u0041\"", json!("a\n\"A")),
             ("\"\\t\\r\\b\\f\\\\\\'\"", json!("\t\r\u{8}\u{c}\\'")),
-            ("[1 1.0 1M 1.50M 15e-1M]", json!([1, 1.0, "1M", "1.5M", "1.5M"])),
+            ("[1 1.0 1M 1.50M 15e-1M]", json!([1, 1.0, 1, "1.5M", "1.5M"])),
+            ("[-50.00M 0.0M 5e2M 010M]", json!([-50, 0, 500, 10])),
             ("1767000000.123456781M", json!("1767000000.123456781M")),
             ("-0x10000000000000001", json!("-18446744073709551617")),
             ("\"\\ud83d\\ude01\"", json!("😁")),
@@ -479,8 +499,6 @@ mod tests {
             ("[1 ...]", "line 1: `...` replaces values that were not printed"),
             ("99r1", "line 1: `99r1` is not a supported number"),
             ("\"\\q\"", "line 1: `\\q` is not an escape sequence of a string"),
-            ("\"\\ud83d\\u0041\"", "line 1: `\\ud83d` is only half of a character"),
-            ("\"\\ude01\"", "line 1: `\\ude01` is only half of a character"),
             ("\\ud83d", "line 1: `\\ud83d` is not a character"),
             ("# 1", "line 1: `#` without a tag"),
             ("~x", "line 1: `~` begins no value"),

@@ -38,12 +38,10 @@ impl HistorySource for &[u8] {
     }
 }
 
-/// Whether the lines of a text with this start end with CR alone.
+/// Whether the lines of a text with this start end with CR alone. Beside an LF, a CR may be part of a string.
 pub(super) fn has_cr_line_ends(start: &str) -> bool {
-    start.find(['\r', '\n']).is_some_and(|end| {
-        let rest = start[end..].trim_start_matches('\r');
-        !rest.starts_with('\n')
-    })
+    let lines = start.trim_end();
+    !lines.contains('\n') && lines.contains('\r')
 }
 
 /// Turns each CR of a text into LF.

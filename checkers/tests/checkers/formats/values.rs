@@ -41,7 +41,7 @@ fn values_of_json() {
 fn values_of_edn() {
     for (written, read, expected) in [
         ("1", "1.0", Invalid),
-        ("1", "1M", Invalid),
+        ("1", "1M", Valid),
         ("1", "1N", Valid),
         ("18446744073709551616N", "0x10000000000000000", Valid),
         ("1767000000.123456781M", "1767000000.123456782M", Invalid),

@@ -31,6 +31,9 @@ pub(super) fn unknown_coding(headers: &HeaderMap) -> Option<String> {
 /// The body without its compression. `is_framed` says whether the body is known to be complete. A complete
 /// body that is damaged stays as it is, like any other body that is not JSON.
 pub(super) fn decoded(headers: &HeaderMap, body: Vec<u8>, is_framed: bool) -> Result<Vec<u8>, Attempt> {
+    if body.is_empty() {
+        return Ok(body);
+    }
     let mut plain = Vec::new();
     let decoder = coding(headers).and_then(|coding| decoder(&coding, &body));
     match decoder.map(|decoder| decoder.take(MAX_REPLY as u64 + 1).read_to_end(&mut plain)) {
@@ -40,5 +43,17 @@ pub(super) fn decoded(headers: &HeaderMap, body: Vec<u8>, is_framed: bool) -> Re
             Err(format!("connection lost in the middle of a compressed reply: {error}").into())
         }
         Some(Err(_)) | None => Ok(body),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::{CONTENT_ENCODING, HeaderMap, decoded};
+
+    #[test]
+    fn an_empty_body_is_not_compressed() {
+        let headers = HeaderMap::from_iter([(CONTENT_ENCODING, "gzip".parse().unwrap())]);
+        assert_eq!(decoded(&headers, Vec::new(), false).ok(), Some(Vec::new()));
+        assert!(decoded(&headers, vec![0x1f], false).is_err());
     }
 }

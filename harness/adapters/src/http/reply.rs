@@ -158,6 +158,10 @@ impl HttpReply<'_> {
 
     /// Why the harness cannot read a body that may well be right.
     fn obstacle(&self, expressed: &HttpRequest) -> Option<Attempt> {
+        // Some servers name a character set as their `Content-Encoding`.
+        if rashomon_core::json::parse(self.body).is_ok() {
+            return None;
+        }
         let Some(coding) = unknown_coding(self.headers).filter(|_| !self.body.is_empty()) else {
             return ReplyLimit::of_json(self.body).map(Attempt::from);
         };

@@ -106,7 +106,8 @@ impl Search {
         history: PathBuf,
         mut folders: Vec<PathBuf>,
     ) -> Result<Vec<Source>, InputFailure> {
-        folders.retain(|folder| !folder.ends_with("independent"));
+        let is_complete = rank(&history) < Some(COMPLETE.len());
+        folders.retain(|folder| !(folder.ends_with("independent") || is_complete && is_of_node(folder)));
         Ok([Source::File(history)].into_iter().chain(self.histories_of_runs(&folders)?).collect())
     }
 
@@ -143,6 +144,13 @@ impl Search {
 fn rank(file: &Path) -> Option<usize> {
     let is_named = |name: &&str| file.ends_with(name) || file.file_stem().is_some_and(|stem| stem == *name);
     COMPLETE.iter().chain(&FALLBACKS).chain(&UNREADABLE).position(is_named)
+}
+
+/// Whether a folder in a test has the files of a node, of which one is only named like a history.
+fn is_of_node(folder: &Path) -> bool {
+    let paths = std::fs::read_dir(folder).into_iter().flatten().flatten().map(|entry| entry.path());
+    let ranked: Vec<PathBuf> = paths.filter(|path| rank(path).is_some()).collect();
+    matches!(ranked.as_slice(), [file] if file.ends_with("history.txt") || file.ends_with("history.json"))
 }
 
 /// The best history among the files of a run; `None` if they are not those of a run.

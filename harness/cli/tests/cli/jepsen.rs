@@ -101,6 +101,7 @@ fn each_run_of_a_store_is_checked_once_by_its_best_file() {
         "Running test:\n{:name \"txn\"\n :consistency-models (:serializable)}",
     );
     write(&folder, "store/txn/1/independent/0/history.edn", "{");
+    write(&folder, "store/txn/1/n1/history.txt", "ls");
     write(&folder, "store/old/1/history.txt", case("history.txt"));
     write(&folder, "store/old/1/results.edn", "{:valid? true}");
     write(&folder, "store/old/2/jepsen.log", case("jepsen.log"));

@@ -128,6 +128,8 @@ fn edn_fields(value: Edn, line: usize, numbers: &mut LongNumbers) -> Result<OpFi
         if key == "value" {
             is_tuple |= matches!(&value, Edn::Tagged(tag, _) if tag == TUPLE);
             value.add_to(numbers).map_err(|reason| HistoryError::at(line, reason))?;
+        } else if key == "key" {
+            value.add_to(&mut LongNumbers::default()).map_err(|reason| HistoryError::at(line, reason))?;
         }
         map.entry(key).or_insert_with(|| value.into_json());
     }

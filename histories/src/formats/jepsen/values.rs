@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use rashomon_core::{Kind, Op, Phase, Process, Value};
+use rashomon_core::{HistoryError, Kind, Op, Phase, Process, Value};
 
 use super::Entry;
 use super::op::text_of;
@@ -51,9 +51,13 @@ pub(super) fn extend_short_reads(value: &mut Value) {
 }
 
 /// Converts values from the conventions of Jepsen and Maelstrom to the form that Rashomon's checkers expect.
-pub(super) fn interpret(entries: &mut [Entry], format: Format, notes: &mut Vec<String>) {
+pub(super) fn interpret(
+    entries: &mut [Entry],
+    format: Format,
+    notes: &mut Vec<String>,
+) -> Result<(), HistoryError> {
     let mut clients: Vec<&mut Entry> = entries.iter_mut().filter(|entry| entry.is_client()).collect();
-    if split_keys(&mut clients) {
+    if split_keys(&mut clients)? {
         notes.push("values were read as pairs of a key and a value".to_owned());
     }
     if format == Format::JepsenText && infer_final_reads(&mut clients) {
@@ -76,6 +80,7 @@ pub(super) fn interpret(entries: &mut [Entry], format: Format, notes: &mut Vec<S
             _ => {}
         }
     }
+    Ok(())
 }
 
 /// Marks the final reads of a set or counter, if it ends as Maelstrom's tests do: each process that has not
@@ -102,19 +107,27 @@ fn infer_final_reads(entries: &mut [&mut Entry]) -> bool {
 }
 
 /// Splits the values of Jepsen's `independent` tests into keys and values. Returns whether there was any key.
-fn split_keys(entries: &mut [&mut Entry]) -> bool {
+fn split_keys(entries: &mut [&mut Entry]) -> Result<bool, HistoryError> {
     // A tool that tags pairs tags all of them.
     let all_are_pairs =
         !entries.iter().any(|entry| entry.is_tuple || entry.is_verbatim) && has_untagged_pairs(entries);
     let mut open: BTreeMap<Process, Option<String>> = BTreeMap::new();
+    let mut are_strings: BTreeMap<String, bool> = BTreeMap::new();
     let mut any = false;
-    for Entry { op, is_tuple, is_verbatim, .. } in entries {
+    for Entry { op, line, is_tuple, is_verbatim, .. } in entries {
         let invoked = if op.kind == Kind::Invoke { None } else { open.remove(&op.process).flatten() };
         if let Value::Array(pair) = &mut op.value
             && let [key, value] = pair.as_mut_slice()
             && (all_are_pairs || *is_tuple)
         {
-            let key = text_of(key);
+            let (is_string, key) = (key.is_string(), text_of(key));
+            if op.kind == Kind::Invoke && *are_strings.entry(key.clone()).or_insert(is_string) != is_string {
+                let reason = format!(
+                    "the file has the keys {key:.80} and \"{key:.80}\"; keys are kept as strings, so the two \
+                     would be equal"
+                );
+                return Err(HistoryError::at(*line, reason));
+            }
             // Some tools return a bare value for an op that was invoked with a pair.
             if op.kind == Kind::Invoke || *is_tuple || invoked.as_deref() == Some(&key) {
                 (op.key, op.value) = (Some(key), value.take());
@@ -131,17 +144,18 @@ fn split_keys(entries: &mut [&mut Entry]) -> bool {
             open.insert(op.process, op.key.clone());
         }
     }
-    any
+    Ok(any)
 }
 
 /// Guesses whether values are `[key value]` pairs although they have no tag. They are if all operations of
-/// some name [look like that](looks_like_pair). If there are reads, they alone decide.
+/// some name [look like that](looks_like_pair). If there are reads, dequeues or pops, they alone decide.
 fn has_untagged_pairs(entries: &[&mut Entry]) -> bool {
     let mut are_pairs: BTreeMap<&str, bool> = BTreeMap::new();
     for op in entries.iter().map(|entry| &entry.op).filter(|op| shows_pair(op)) {
         *are_pairs.entry(&op.f).or_insert(true) &= looks_like_pair(op);
     }
-    are_pairs.get("read").copied().unwrap_or_else(|| are_pairs.into_values().any(|are_pairs| are_pairs))
+    let decisive = ["read", "dequeue", "pop"].into_iter().find_map(|f| are_pairs.get(f).copied());
+    decisive.unwrap_or_else(|| are_pairs.into_values().any(|are_pairs| are_pairs))
 }
 
 /// Whether this is the event of its operation that shows a pair. The argument of `contains` may be anything.

@@ -138,6 +138,10 @@ fn a_body_that_the_harness_cannot_read_matters_only_if_it_is_needed() {
         ok(&exchange("", "add", reply), &json!({"type": "add_ok"}));
     }
     malformed(&exchange("", "read_set", framed("200 OK", "[".repeat(200))), "not JSON");
+    ok(
+        &exchange(FAIL_IF, "add", framed("200 OK\r\nContent-Encoding: UTF-8", "{}")),
+        &json!({"type": "add_ok"}),
+    );
 }
 
 #[test]
