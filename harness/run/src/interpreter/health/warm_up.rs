@@ -39,11 +39,14 @@ pub(crate) fn await_first_write(run: &mut Interpreter<'_>) -> Step {
     let end = run.deadline(begun, timeout.saturating_add(reading));
     let mut pause = MAX_PAUSE / 64;
     let mut last = String::new();
+    // The first reads may have used up the timeout, but only an operation shows the error to the user.
+    let mut has_tried = false;
     while !run.baseline().writes.has_any()
         && (run.baseline().writes.is_tried || run.successes() < READS)
         && !run.has_result()
-        && !end.has_passed(run.now())
+        && !(has_tried && end.has_passed(run.now()))
     {
+        has_tried = true;
         run.run_clients(timeout, &mut until(|run| !run.is_idle()))?;
         for Completed { open, op, .. } in await_open(run)? {
             let Some(error) = &op.error else { continue };
