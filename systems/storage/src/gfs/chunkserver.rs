@@ -221,7 +221,10 @@ impl Chunkserver {
             lease.round = round;
         } else {
             let (pending, attempts) = (BTreeMap::new(), BTreeMap::new());
-            replica.lease = Some(Lease { round, secondaries, pending, attempts, is_used: false });
+            // A client waits for each new lease. With more than the paper's three replicas, its data may still be
+            // in the pipeline when the first extension is due.
+            let is_used = secondaries.len() > 2;
+            replica.lease = Some(Lease { round, secondaries, pending, attempts, is_used });
             cx.probe(Probe::Primary { chunk, version });
         }
         cx.set_timer(Timer::Extend(chunk), extend);
