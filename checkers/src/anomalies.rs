@@ -15,7 +15,8 @@ use crate::{Budget, Checker};
 /// Maximum number of anomalies per name that a verdict describes. The rest are only counted.
 pub(crate) const MAX_DESCRIBED: usize = 8;
 
-/// Checkers go key by key, and not in the order of time. So the earliest anomalies are chosen among this many.
+/// Checkers go key by key, and not in the order of time. So the earliest anomalies are chosen among this
+/// many.
 const MAX_CANDIDATES: usize = 1000;
 
 /// Maximum number of operations that one anomaly cites.

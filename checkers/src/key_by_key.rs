@@ -123,7 +123,8 @@ impl<'c> Parts<'c> {
         self.verdicts.iter().any(|verdict| verdict.valid == Validity::Unknown && !is_vacuous(verdict))
     }
 
-    /// Adds all events of a key. A checker that reports only its first anomaly needs no key that begins later.
+    /// Adds all events of a key. A checker that reports only its first anomaly needs no key that begins
+    /// later.
     fn add(&mut self, events: Vec<Op>) {
         self.keys += 1;
         let first = self.verdicts.iter().filter(|verdict| !counts_anomalies(verdict));

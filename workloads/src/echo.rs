@@ -30,7 +30,8 @@ impl Echo {
         ..WorkloadInfo::DEFAULT
     };
 
-    /// Creates the workload with strings in its requests, since programs for Maelstrom may accept nothing else.
+    /// Creates the workload with strings in its requests, since programs for Maelstrom may accept nothing
+    /// else.
     pub fn with_text() -> Echo {
         Echo { last: 0, has_text: true }
     }

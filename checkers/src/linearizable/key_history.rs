@@ -152,8 +152,8 @@ impl KeyHistory {
     }
 
     /// Calls `check` with the prefix of this history before the event `end`, whose operations have the same
-    /// indices. Those that return later are pending there. If `ignores_results` is set, such an update may also
-    /// have another result.
+    /// indices. Those that return later are pending there. If `ignores_results` is set, such an update may
+    /// also have another result.
     pub(crate) fn with_prefix<T>(
         &mut self,
         end: u32,

@@ -215,8 +215,8 @@ fn search_for_core(
 }
 
 impl Core {
-    /// Builds a core of the prefix that ends with the operation `last`. A large core keeps only the culprit and
-    /// the operations nearest to it.
+    /// Builds a core of the prefix that ends with the operation `last`. A large core keeps only the culprit
+    /// and the operations nearest to it.
     fn new(history: &KeyHistory, (mut ops, is_minimal): Reduced, last: usize) -> Core {
         let operations = &history.operations;
         // If the prefix is not the shortest, its core may end earlier.
@@ -246,8 +246,8 @@ impl Core {
 }
 
 /// Looks for a core among the operations at the end of a prefix and the operations on the states where the
-/// search got stuck. Returns `None` if that needs more than `most` operations at the end. Without a limit, the core may
-/// be the whole history.
+/// search got stuck. Returns `None` if that needs more than `most` operations at the end. Without a limit,
+/// the core may be the whole history.
 fn neighbourhood(
     history: &KeyHistory,
     culprit: Option<usize>,

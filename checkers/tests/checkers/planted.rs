@@ -1,8 +1,8 @@
 //! For every model of linearizability, a wrong result is planted in a correct history. The evidence must mark
 //! it, also if values repeat and if later results are wrong too.
 //!
-//! The operations follow each other here, so the planted result is the first impossible one. The other users of
-//! the oracle have concurrent operations, and get their culprit from it.
+//! The operations follow each other here, so the planted result is the first impossible one. The other users
+//! of the oracle have concurrent operations, and get their culprit from it.
 
 use std::collections::BTreeMap;
 

@@ -36,8 +36,8 @@ pub trait Adapter: Debug + Send + Sync {
         None
     }
 
-    /// Whether the system file says how to get the result of this request type. A result of the wrong form may
-    /// then be a mistake in the file.
+    /// Whether the system file says how to get the result of this request type. A result of the wrong form
+    /// may then be a mistake in the file.
     fn has_selectors(&self, kind: &str) -> bool {
         self.describe(kind).is_some()
     }

@@ -111,8 +111,8 @@ impl SharedState {
     /// one.
     ///
     /// A difference means that the request had no effect. But if no write has ever matched, `expect` may be
-    /// wrong, and so the outcome is unknown. For a request with a precondition, that would hide a program that
-    /// always refuses it.
+    /// wrong, and so the outcome is unknown. For a request with a precondition, that would hide a program
+    /// that always refuses it.
     pub(crate) fn mismatch(&self, request: &RequestType, difference: Option<String>) -> Option<Attempt> {
         let is_certain = !request.is_unconditional_write()
             || self.has_seen(Seen::Expected(request.reply.clone()), difference.is_none());

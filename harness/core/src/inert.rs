@@ -9,8 +9,8 @@ use std::fmt::Write as _;
 /// these anywhere in a line.
 const RUNNER_COMMANDS: [&str; 3] = ["[", "vso[", "teamcity["];
 
-/// Whether a terminal acts on a character, instead of showing it. Bidirectional controls count too, since they
-/// could reorder the text of a verdict.
+/// Whether a terminal acts on a character, instead of showing it. Bidirectional controls count too, since
+/// they could reorder the text of a verdict.
 pub fn is_control(character: char) -> bool {
     character.is_control() || matches!(character, '\u{202a}'..='\u{202e}' | '\u{2066}'..='\u{2069}')
 }

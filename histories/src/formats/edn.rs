@@ -84,7 +84,8 @@ impl Edn {
         }
     }
 
-    /// Adds the long numbers and the strings of the value to those of its file. Fails if it cannot be kept exactly.
+    /// Adds the long numbers and the strings of the value to those of its file. Fails if it cannot be kept
+    /// exactly.
     pub(super) fn add_to(&self, numbers: &mut LongNumbers) -> Result<(), String> {
         match self {
             Edn::LongNumber(text) => numbers.add_number(text),

@@ -14,7 +14,8 @@ use super::verbs::{needs_argument, needs_result};
 /// The maximum number of different names that are counted.
 const MAX_NAMES: usize = 64;
 
-/// A field with a word in its name that begins with one of these says who has run an operation, or when. It holds no key.
+/// A field with a word in its name that begins with one of these says who has run an operation, or when. It
+/// holds no key.
 const CIRCUMSTANCES: [&str; 12] = [
     "process", "thread", "worker", "client", "session", "node", "host", "server", "replica", "time",
     "latency", "duration",
@@ -150,7 +151,8 @@ fn field_of_values<'a>(history: &'a History, candidates: &'a CandidatesByIndex) 
         LazyCell::new(|| history.ops().iter().filter_map(|op| as_key(&op.value)).collect::<BTreeSet<_>>());
     candidates.iter().find_map(|(index, event)| {
         let op = history.op(*index).filter(|op| lacks_value(op))?;
-        // Among real results, an explicit null is one too, unless a read has a value of the history in the field.
+        // Among real results, an explicit null is one too, unless a read has a value of the history in the
+        // field.
         let is_result = event.has_value_field && with_value.contains(&(op.kind, &op.f));
         let (name, _) = event.fields.iter().find(|(name, text)| {
             !beside_value.contains(&(op.kind, &op.f, name))
@@ -182,7 +184,8 @@ fn field_of_keys<'a>(history: &History, candidates: &'a CandidatesByIndex) -> Op
     let is_id = |name: &str, sizes: &BTreeMap<&str, u64>| {
         sizes.values().all(|size| *size == 1) && !name.eq_ignore_ascii_case("key")
     };
-    // The operations without the field are a group too, unless it only marks some of one `f`, such as final reads.
+    // The operations without the field are a group too, unless it only marks some of one `f`, such as final
+    // reads.
     let is_optional = |name: &str| {
         counts
             .values()

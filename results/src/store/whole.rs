@@ -1,11 +1,12 @@
-//! Replaces a file in one step, so that a reader sees the old or the new content, and a failure loses neither.
+//! Replaces a file in one step, so that a reader sees the old or the new content, and a failure loses
+//! neither.
 
 use std::fs::{self, File};
 use std::io::{self, ErrorKind, Write};
 use std::path::{Path, PathBuf};
 
-/// The new content of a file. It replaces the old one at [`WholeFile::commit`], and is deleted if it is dropped
-/// before that.
+/// The new content of a file. It replaces the old one at [`WholeFile::commit`], and is deleted if it is
+/// dropped before that.
 #[derive(Debug)]
 pub struct WholeFile {
     target: PathBuf,

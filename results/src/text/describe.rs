@@ -277,8 +277,9 @@ pub fn core<'a>(history: &'a History, anomaly: &Anomaly) -> Vec<Pair<'a>> {
 /// The invocations of the operations in `core` whose results are impossible, given the other operations.
 ///
 /// A checker may name these operations, or none, as `illegal` in the details of its anomaly. Otherwise this
-/// returns the last operation of `core` that ended `ok`: `core` is a minimal contradiction, so the others would be
-/// consistent without it. For a cycle it returns none, because no operation is more at fault than the others.
+/// returns the last operation of `core` that ended `ok`: `core` is a minimal contradiction, so the others
+/// would be consistent without it. For a cycle it returns none, because no operation is more at fault than
+/// the others.
 pub fn impossible(anomaly: &Anomaly, core: &[Pair<'_>]) -> Vec<u64> {
     let named: Vec<u64> = match anomaly.details.get("illegal") {
         Some(Value::Array(items)) if items.is_empty() => return Vec::new(),

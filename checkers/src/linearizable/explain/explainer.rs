@@ -149,8 +149,8 @@ impl<'a> Explainer<'a> {
         short(&self.history.object.show(state))
     }
 
-    /// Lists operations in a sentence: `write 1 (op 0), write 2 (op 2) and read -> 3 (op 4)`. Of many, it names
-    /// the last ones.
+    /// Lists operations in a sentence: `write 1 (op 0), write 2 (op 2) and read -> 3 (op 4)`. Of many, it
+    /// names the last ones.
     pub(super) fn list(&self, operations: &[Operation]) -> String {
         let (earlier, listed) = operations.split_at(operations.len().saturating_sub(LISTED));
         let earlier = (!earlier.is_empty()).then(|| format!("{} earlier", earlier.len()));

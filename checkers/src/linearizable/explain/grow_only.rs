@@ -67,8 +67,8 @@ impl<'a> Explainer<'a> {
         result.map_or(&[], Vec::as_slice)
     }
 
-    /// A result that is impossible by itself: it contains a value that had not been added, or contains a value
-    /// too often.
+    /// A result that is impossible by itself: it contains a value that had not been added, or contains a
+    /// value too often.
     fn impossible_result(&self) -> Result<Option<Explanation>, HistoryError> {
         let (name, added, result) =
             (self.full_name(&self.culprit), self.added(), self.elements(&self.culprit));

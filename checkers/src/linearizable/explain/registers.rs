@@ -39,7 +39,8 @@ impl Explainer<'_> {
         state == self.history.initial || self.prefix().iter().rev().any(shows)
     }
 
-    /// How many times the object may have entered a state before the culprit ended, including the initial one.
+    /// How many times the object may have entered a state before the culprit ended, including the initial
+    /// one.
     fn occurrences(&self, state: u32) -> usize {
         let leads = |operation: &&Operation| operation.effect.resulting_state() == Some(state);
         self.prefix().iter().filter(leads).count() + usize::from(state == self.history.initial)
@@ -89,8 +90,8 @@ impl Explainer<'_> {
         Some(Explanation::new(if is_lost { "lost-write" } else { self.name_of_old_value() }, because))
     }
 
-    /// A write is *lost* if the old value stays: from its own write to the end of the history, every result has
-    /// that value, although nothing writes it again. Otherwise the read is stale.
+    /// A write is *lost* if the old value stays: from its own write to the end of the history, every result
+    /// has that value, although nothing writes it again. Otherwise the read is stale.
     fn is_lost(&self, newer: &Operation, old: u32) -> bool {
         let Some(new) = newer.effect.resulting_state() else { return false };
         let all = || self.history.operations.iter().rev();

@@ -156,7 +156,8 @@ impl HttpClient {
         })
     }
 
-    /// Those of `fail-if` and `error-if` that the file has. With them, a body can turn a success into a failure.
+    /// Those of `fail-if` and `error-if` that the file has. With them, a body can turn a success into a
+    /// failure.
     pub(super) fn refusals(&self) -> impl Iterator<Item = &Conditions> {
         [&self.fail_if, &self.errors.conditions].into_iter().filter(|conditions| !conditions.is_empty())
     }

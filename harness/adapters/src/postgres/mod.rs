@@ -194,8 +194,8 @@ impl Postgres {
         }
     }
 
-    /// Fails if the write `name` is an `UPDATE` that has never found a row for this key. The server reports no
-    /// error for that. If it has found the row before, the server has lost it, which the checkers report.
+    /// Fails if the write `name` is an `UPDATE` that has never found a row for this key. The server reports
+    /// no error for that. If it has found the row before, the server has lost it, which the checkers report.
     fn check_update(
         &self,
         result: &QueryResult,

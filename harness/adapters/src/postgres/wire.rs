@@ -96,8 +96,8 @@ fn value(text: &str, kind: Oid, keeps_text: bool) -> Value {
     }
 }
 
-/// The elements of an array with one dimension, such as `{1,NULL,"a \"b\""}`. `postgres-protocol` decodes only
-/// the binary form, which a string of several statements cannot ask for.
+/// The elements of an array with one dimension, such as `{1,NULL,"a \"b\""}`. `postgres-protocol` decodes
+/// only the binary form, which a string of several statements cannot ask for.
 fn elements(array: &str) -> Option<Vec<Option<String>>> {
     let mut letters = array.strip_prefix('{')?.strip_suffix('}')?.chars().peekable();
     let mut elements = Vec::new();

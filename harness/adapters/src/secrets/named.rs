@@ -1,8 +1,8 @@
 //! Registers the secrets that a name reveals: in the environment, in settings, and in the user's files.
 //!
-//! A secret that is written out has no variable, so it gets one, such as `RASHOMON_PASSWORD`. Results have its
-//! placeholder, and a replay asks for it. The prefix keeps a replay from taking an unrelated `TOKEN` from its
-//! own environment.
+//! A secret that is written out has no variable, so it gets one, such as `RASHOMON_PASSWORD`. Results have
+//! its placeholder, and a replay asks for it. The prefix keeps a replay from taking an unrelated `TOKEN` from
+//! its own environment.
 
 use std::borrow::Cow;
 use std::ops::Range;

@@ -167,7 +167,8 @@ impl Registry {
         }
         for Secret { origin, name, value } in &self.secrets {
             for text in encodings::escaped_forms(value) {
-                // Unless the user has asked for it, a line such as `-----END KEY-----` is not hidden by itself.
+                // Unless the user has asked for it, a line such as `-----END KEY-----` is not hidden by
+                // itself.
                 let is_line = value.contains('\n') && value.contains(&text);
                 if text.len() >= MIN_LENGTH
                     && (!is_line || *origin == Origin::Marked || text.split_whitespace().any(looks_generated))

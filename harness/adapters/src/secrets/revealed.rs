@@ -95,7 +95,8 @@ fn in_url(rest: &str) -> Option<Credential> {
 
 /// The value that follows a name, as in `password=x`, `"token": "x"`, `--requirepass x` or `Cookie: a=x`.
 fn after_name<'a>(word: &str, rest: impl FnOnce() -> &'a str) -> Option<Credential> {
-    // The quotes are escaped in JSON within JSON. Go prints headers as lists, and Python prints bytes with `b`.
+    // The quotes are escaped in JSON within JSON. Go prints headers as lists, and Python prints bytes with
+    // `b`.
     static START: LazyLock<Regex> = LazyLock::new(|| {
         let pattern = r#"(?ix) ^ (?:\\?["'])? (?:[\ \t]*(?<sign>=>|[:=])[\ \t]*|[\ \t]+) \[? (?:b?\\?(?<quote>["']))?
             (?<scheme>(?:basic|bearer|token)\ +)?"#;

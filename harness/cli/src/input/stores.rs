@@ -18,7 +18,8 @@ const COMPLETE: [&str; 2] = ["history.jsonl", "history.edn"];
 /// Fallback files of an old or interrupted Jepsen test, in order of preference.
 const FALLBACKS: [&str; 3] = ["history.json", "history.txt", "jepsen.log"];
 
-/// Files that cannot be read, but show that a folder is that of a test. Such a test is refused, and not skipped.
+/// Files that cannot be read, but show that a folder is that of a test. Such a test is refused, and not
+/// skipped.
 const UNREADABLE: [&str; 3] = ["test.jepsen", "test.fressian", "results.edn"];
 
 /// The part of `jepsen.log` in which the options of the test are searched.
@@ -100,7 +101,8 @@ impl Search {
         link.canonicalize().ok().filter(is_new).map(|target| self.roots.push(target)).is_some()
     }
 
-    /// The history of a test, and those of any tests in its folders. `independent` has only parts of the first.
+    /// The history of a test, and those of any tests in its folders. `independent` has only parts of the
+    /// first.
     fn histories_of_test(
         &mut self,
         history: PathBuf,

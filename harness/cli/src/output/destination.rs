@@ -70,7 +70,8 @@ impl Output {
 pub(crate) struct Destination {
     /// The path as the user gave it.
     name: PathBuf,
-    /// The file to replace, behind all links. `None` if the output is appended, as it is to a pipe or a device.
+    /// The file to replace, behind all links. `None` if the output is appended, as it is to a pipe or a
+    /// device.
     replaced: Option<PathBuf>,
 }
 
@@ -200,7 +201,8 @@ fn is_input(file: &Metadata, input: Option<&Path>) -> bool {
         || named_files().filter(|path| is_at(path)).count() > 1
 }
 
-/// The files that the arguments name, also in the form `--flag=FILE`. A list of flags would miss the next one.
+/// The files that the arguments name, also in the form `--flag=FILE`. A list of flags would miss the next
+/// one.
 fn named_files() -> impl Iterator<Item = PathBuf> {
     let value = |word: std::ffi::OsString| {
         let joined =

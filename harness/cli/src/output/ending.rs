@@ -1,8 +1,8 @@
 //! What every ending of a command leaves for a CI system: `--junit`, `--summary` and the index of runs.
 //!
-//! [`begin`] marks the files as unfinished, so that a command that is killed leaves nothing green. The command
-//! reports its results and its errors here. [`finish`] writes them, once the exit code is known. The state is
-//! global, since a process can end from any thread.
+//! [`begin`] marks the files as unfinished, so that a command that is killed leaves nothing green. The
+//! command reports its results and its errors here. [`finish`] writes them, once the exit code is known. The
+//! state is global, since a process can end from any thread.
 
 use std::ffi::{OsStr, OsString};
 use std::path::{Path, PathBuf};

@@ -88,8 +88,8 @@ fn send_all(server: &AnyServer, requests: &[Value]) -> Vec<Attempt> {
     requests.iter().map(send).collect()
 }
 
-/// How the attempts of one session end, and the statements that the server received. The server sends `replies`
-/// in order, the first at session startup, then closes the connection.
+/// How the attempts of one session end, and the statements that the server received. The server sends
+/// `replies` in order, the first at session startup, then closes the connection.
 fn attempts(requests: &[Value], replies: Vec<Vec<u8>>) -> (Vec<Attempt>, Vec<String>) {
     let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).unwrap();
     let server = server(listener.local_addr().unwrap().port());

@@ -164,7 +164,8 @@ mod tests {
 
     use super::*;
 
-    /// The result of a `broadcast` with the `msg_id` 1, whose client receives these bodies before its timeout.
+    /// The result of a `broadcast` with the `msg_id` 1, whose client receives these bodies before its
+    /// timeout.
     fn result(bodies: &[&str]) -> Attempt {
         let mut calls = OpenCalls::new(Duration::from_secs(1), ActiveClock::default());
         let request = json!({"type": "broadcast"}).as_object().unwrap().clone();

@@ -66,7 +66,8 @@ pub(super) fn line(src: &str, dest: &str, body: &impl Serialize) -> Vec<u8> {
     line
 }
 
-/// Adds an `id` to a [`line`]. Maelstrom gives one to each message that it delivers, and programs may require it.
+/// Adds an `id` to a [`line`]. Maelstrom gives one to each message that it delivers, and programs may require
+/// it.
 pub(super) fn with_id(line: &[u8], id: u64) -> Vec<u8> {
     [format!(r#"{{"id":{id},"#).as_bytes(), &line[1..]].concat()
 }

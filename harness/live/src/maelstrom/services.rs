@@ -28,7 +28,8 @@ pub(super) struct Services {
     next_timestamp: u64,
 }
 
-/// A request to a key-value store. As in Maelstrom, a missing field is `null`: programs in Go may leave out a 0.
+/// A request to a key-value store. As in Maelstrom, a missing field is `null`: programs in Go may leave out a
+/// 0.
 #[derive(Debug)]
 enum ServiceRequest {
     Read { key: Value },

@@ -115,7 +115,8 @@ fn tcp_addresses(
 }
 
 /// The addresses in a command. A number is a port if it follows a host or an option such as `--port`, or if
-/// the node's `own` command has it too. A port without a host is at the hosts of the command, or at localhost.
+/// the node's `own` command has it too. A port without a host is at the hosts of the command, or at
+/// localhost.
 fn addresses_in(command: &str, own: &str) -> Vec<SocketAddr> {
     let command = command.replace("[::1]", "localhost");
     let words = tokens(&command);

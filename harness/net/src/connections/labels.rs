@@ -130,8 +130,8 @@ fn as_text(data: &[u8]) -> Option<&str> {
 
 /// The start of a readable message, unless it may have a credential.
 ///
-/// A run that uses secrets shows no content at all, as it writes no packets. A secret may be cut in two by the end
-/// of a segment, or be a token that the harness learns only later.
+/// A run that uses secrets shows no content at all, as it writes no packets. A secret may be cut in two by
+/// the end of a segment, or be a token that the harness learns only later.
 fn shown(data: &[u8], message: Option<&Value>) -> String {
     let text = match message {
         _ if secrets::are_used() || secrets::first_secret(data).is_some() => return String::new(),

@@ -156,7 +156,8 @@ pub enum RunError {
         /// The folder with the output of nodes and clients.
         folder: PathBuf,
     },
-    /// The run has ended before its first write, for a reason that later runs would have too, such as old data.
+    /// The run has ended before its first write, for a reason that later runs would have too, such as old
+    /// data.
     #[error("{reason}\nthe whole output is in {}", folder.display())]
     Refused {
         /// The reason, with advice.

@@ -7,7 +7,8 @@ use rashomon_adapters::secrets;
 
 use super::Folder;
 
-/// The tables in which the user chooses the names. Elsewhere, a key such as `token` selects a part of a reply.
+/// The tables in which the user chooses the names. Elsewhere, a key such as `token` selects a part of a
+/// reply.
 const NAMED_VALUES: [&str; 5] = ["settings", "env", "headers", "json", "form"];
 /// The keys whose values results show as names.
 const NAME_KEYS: [&str; 5] = ["name", "user", "database", "workloads", "isolation"];

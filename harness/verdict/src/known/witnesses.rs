@@ -46,7 +46,8 @@ impl<'h> Witnesses<'h> {
         let cited = impossible(anomaly, self.history)?;
         let earlier = completions(anomaly, self.history).filter(|op| op.index < cited.index);
         let witness = earlier.max_by_key(|op| op.index).unwrap_or(cited);
-        // An element may be missing at first only because of lag. It is certainly lost at the last such result.
+        // An element may be missing at first only because of lag. It is certainly lost at the last such
+        // result.
         let last_missing = detail(anomaly, "last_missing").and_then(|index| completion(self.history, index));
         let cited = last_missing.filter(|last| last.index > cited.index).unwrap_or(cited);
         let (right, wrong) = self.narrow(anomaly, witness, cited);

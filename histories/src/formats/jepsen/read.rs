@@ -59,7 +59,8 @@ mod tests {
 
     use crate::formats::{Format, Recording, read};
 
-    /// Reads operations of one process. Each is an `f` and a value, and after `->` its result if that differs.
+    /// Reads operations of one process. Each is an `f` and a value, and after `->` its result if that
+    /// differs.
     fn recording(operations: &[&str]) -> Result<Recording, String> {
         let mut text = String::new();
         for operation in operations {

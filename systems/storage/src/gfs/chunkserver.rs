@@ -221,8 +221,8 @@ impl Chunkserver {
             lease.round = round;
         } else {
             let (pending, attempts) = (BTreeMap::new(), BTreeMap::new());
-            // A client waits for each new lease. With more than the paper's three replicas, its data may still be
-            // in the pipeline when the first extension is due.
+            // A client waits for each new lease. With more than the paper's three replicas, its data may
+            // still be in the pipeline when the first extension is due.
             let is_used = secondaries.len() > 2;
             replica.lease = Some(Lease { round, secondaries, pending, attempts, is_used });
             cx.probe(Probe::Primary { chunk, version });

@@ -260,7 +260,8 @@ impl Client {
                 operation.refusals += 1;
                 if operation.refusals <= MAX_REFUSALS {
                     // Earlier tries keep their longer timeout. With the shortest, a long pipeline would be
-                    // abandoned under each new lease, and its next try would come after the end of that lease.
+                    // abandoned under each new lease, and its next try would come after the end of that
+                    // lease.
                     operation.tries = operation.tries.saturating_sub(1);
                 }
                 if !operation.has_location() {

@@ -11,7 +11,8 @@ use crate::exit::CommandError;
 use crate::input::history::Source;
 use crate::output::destination::{Destination, Output};
 
-/// Maximum length of the part of a file's name that comes from its history, in bytes. Linux allows 255 in all.
+/// Maximum length of the part of a file's name that comes from its history, in bytes. Linux allows 255 in
+/// all.
 const MAX_NAME: usize = 200;
 
 /// The destination for each history, or none without a `path`. In a folder, each history gets a file.

@@ -72,8 +72,8 @@ pub(crate) struct CheckArguments {
     /// The value before the first write, as JSON [default: that of the format; null in `jsonl`].
     #[arg(long, value_name = "VALUE")]
     pub(crate) initial: Option<String>,
-    /// What it means that a read of a register answered null: the `value` null, or a `wildcard` for a value that was not
-    /// recorded [default: `wildcard` in Jepsen's formats, `value` in all others].
+    /// What it means that a read of a register answered null: the `value` null, or a `wildcard` for a value
+    /// that was not recorded [default: `wildcard` in Jepsen's formats, `value` in all others].
     #[arg(long, value_name = "MEANING")]
     pub(crate) nil: Option<Nil>,
     /// Whether events are ordered by their lines or by their times, if the two disagree [default: both are

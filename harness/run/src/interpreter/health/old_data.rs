@@ -1,5 +1,5 @@
-//! Checks that a system is in the initial state of its workload, before the first write. Checkers would report
-//! old data as values that no client wrote, and the run would overwrite it.
+//! Checks that a system is in the initial state of its workload, before the first write. Checkers would
+//! report old data as values that no client wrote, and the run would overwrite it.
 //!
 //! The check reads the keys with which the workload begins, and then those that will replace them.
 
@@ -137,7 +137,8 @@ impl Reader {
         Ok(false)
     }
 
-    /// Sends a read, each time to another node first. Returns why it has failed, or an error if it shows data.
+    /// Sends a read, each time to another node first. Returns why it has failed, or an error if it shows
+    /// data.
     fn read(&mut self, run: &mut Interpreter<'_>, read: &Invocation) -> Step<Option<ReasonKind>> {
         let request = run.workload().request(read);
         let servers = serving(run.roles(), &request.body);
@@ -154,7 +155,8 @@ impl Reader {
         let data: Vec<&Value> =
             data(&reply, fields).filter(|value| !(begins_at_zero && is_zero(value))).collect();
         if data.is_empty() {
-            // The workload reads new keys too, so these replies must fit. Its other reads may never come this early.
+            // The workload reads new keys too, so these replies must fit. Its other reads may never come this
+            // early.
             let is_of_key = read.key.is_some() && request.body["type"] == "read";
             if let Some((node, reason)) = malformed.filter(|_| is_of_key && !self.has_malformed) {
                 self.has_malformed = true;

@@ -1,8 +1,8 @@
 //! Distinguishes a wrong system file from a wrong reply.
 //!
-//! A *selector* in the system file says where to find the result in a reply. A query of SQL or of Redis counts
-//! as one. Until a selector has matched at least one reply, a mismatch may be a mistake in the file, and is
-//! not reported as a violation. The same holds for the reply which says that a key does not exist.
+//! A *selector* in the system file says where to find the result in a reply. A query of SQL or of Redis
+//! counts as one. Until a selector has matched at least one reply, a mismatch may be a mistake in the file,
+//! and is not reported as a violation. The same holds for the reply which says that a key does not exist.
 
 use std::collections::BTreeMap;
 
@@ -121,8 +121,8 @@ pub(crate) fn wrong_file(reason: &str) -> InterpreterError {
     InterpreterError::NoService(rashomon_plan::secrets::redact(&text))
 }
 
-/// Fails if a client could not use the reply to the request `f`, for a reason that is not the program's. If the
-/// run went on, such requests would look like an outage.
+/// Fails if a client could not use the reply to the request `f`, for a reason that is not the program's. If
+/// the run went on, such requests would look like an outage.
 pub(crate) fn check_usable(f: &str, outcome: &Outcome) -> Fallible {
     let Outcome::Info(reason) = outcome else { return Ok(()) };
     let text = || format!("`{f}` through {}", reason.text);

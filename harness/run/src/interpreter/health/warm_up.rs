@@ -25,8 +25,8 @@ const READS: u64 = 30;
 const TRIES: usize = 3;
 const PAUSE: Duration = Duration::from_millis(250);
 
-/// Looks for old data, and then runs one operation at a time until a write succeeds. If only reads succeed, the run continues, and the
-/// verdict reports the lack of writes.
+/// Looks for old data, and then runs one operation at a time until a write succeeds. If only reads succeed,
+/// the run continues, and the verdict reports the lack of writes.
 pub(crate) fn await_first_write(run: &mut Interpreter<'_>) -> Step {
     if let Some(program) = run.policy().system_file
         && run.plan().is_unchecked()
