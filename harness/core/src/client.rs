@@ -114,7 +114,7 @@ pub struct Reason {
 pub enum ReasonKind {
     /// A node refused service: the connection, or the request with an error that promises no effect.
     Unavailable,
-    /// A node sent an error that leaves the outcome open, or the connection broke.
+    /// A node reported an error of its own, such as status 500, or the connection broke.
     Indeterminate,
     /// No answer came in time.
     TimedOut,
@@ -122,6 +122,8 @@ pub enum ReasonKind {
     Unsent,
     /// A node asked the client to send fewer requests.
     Throttled,
+    /// A node answered that it cannot serve now, as with status 503. The request may still have had an effect.
+    Overloaded,
     /// A node aborted the request, and its error code does not say why.
     Aborted,
     /// The request does not fit the data, as after a conflict of transactions. A healthy system answers so.
@@ -136,23 +138,17 @@ pub enum ReasonKind {
 
 impl ReasonKind {
     /// The ways in which a system can fail to serve a request.
-    pub const ERRORS: [ReasonKind; 4] =
-        [ReasonKind::Unavailable, ReasonKind::Indeterminate, ReasonKind::TimedOut, ReasonKind::Aborted];
+    pub const ERRORS: [ReasonKind; 5] = [
+        ReasonKind::Unavailable,
+        ReasonKind::Indeterminate,
+        ReasonKind::TimedOut,
+        ReasonKind::Overloaded,
+        ReasonKind::Aborted,
+    ];
 
-    /// Says what has happened to several requests, as in "3 requests timed out".
-    pub fn describe(self) -> &'static str {
-        match self {
-            ReasonKind::Unavailable => "were refused",
-            ReasonKind::Indeterminate => "got an error with an unknown outcome",
-            ReasonKind::TimedOut => "timed out",
-            ReasonKind::Unsent => "were never sent",
-            ReasonKind::Throttled => "were throttled",
-            ReasonKind::Aborted => "were aborted",
-            ReasonKind::Declined => "were declined",
-            ReasonKind::Rejected => "were not understood",
-            ReasonKind::BeyondLimit => "got a reply beyond the limits of the harness",
-            ReasonKind::WrongFile => "got a reply that does not fit the system file",
-        }
+    /// Whether a node has refused service, as one may that has too much load.
+    pub fn is_refusal(self) -> bool {
+        matches!(self, ReasonKind::Unavailable | ReasonKind::Throttled | ReasonKind::Overloaded)
     }
 }
 

@@ -27,6 +27,9 @@ pub struct ProcessExit {
     pub has_served: bool,
     /// Whether the process had done jobs. The interpreter fills this in, since only clients see the results.
     pub jobs: JobsDone,
+    /// When the system had last served a request, at any node. The interpreter fills this in too.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub last_success: Option<Time>,
     /// Whether a fault had made one of its syncs fail.
     pub has_failed_sync: bool,
     /// Whether a fault had damaged one of its files.
@@ -43,9 +46,10 @@ pub struct ProcessExit {
 }
 
 impl ProcessExit {
-    /// Whether a worker has made way for a fresh process, as many do after a number of jobs.
+    /// Whether the process has made way for a fresh one, as many do after a number of jobs or requests.
     pub fn is_planned(&self) -> bool {
-        self.restarts && self.is_success && self.jobs != JobsDone::No && self.stop_request.is_none()
+        let has_worked = self.has_served || self.jobs != JobsDone::No;
+        self.restarts && self.is_success && has_worked && self.stop_request.is_none()
     }
 }
 

@@ -15,6 +15,7 @@ mod id;
 mod seed;
 mod time;
 mod stalls;
+mod share;
 
 mod clock;
 mod op;

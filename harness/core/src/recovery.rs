@@ -10,6 +10,7 @@ use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
+pub use crate::share::Share;
 use crate::{FaultId, NodeId, ReasonKind, Stalls, Time};
 
 /// Consecutive equal results are stored as one sample if they end within this time, which keeps timelines
@@ -29,12 +30,8 @@ pub enum Signal {
     Writes,
     /// This node executes the operation itself.
     OperationAt(Cow<'static, str>, NodeId),
-    /// All requests of the workload together. Their share of errors must return to what it was before the
-    /// first fault.
+    /// All requests of the workload together. Their share of errors must be the expected one.
     Requests,
-    /// The same requests, of which only those with this kind of error count as failed. So errors of the
-    /// baseline allow only errors of their own kind.
-    Errors(ReasonKind),
     /// The node passes its own health check.
     Health(NodeId),
     /// The reads at the end of the run succeed through this node.
@@ -56,13 +53,7 @@ pub enum Signal {
 impl Signal {
     /// Whether the samples are requests of the workload.
     pub fn is_of_requests(&self) -> bool {
-        matches!(self, Signal::Operation(_) | Signal::Writes | Signal::OperationAt(..))
-            || self.is_of_all_requests()
-    }
-
-    /// Whether each request of the workload is a sample.
-    pub fn is_of_all_requests(&self) -> bool {
-        matches!(self, Signal::Requests | Signal::Errors(_))
+        matches!(self, Signal::Operation(_) | Signal::Writes | Signal::OperationAt(..) | Signal::Requests)
     }
 
     /// Whether the samples show if acknowledged work is visible.
@@ -79,7 +70,6 @@ impl fmt::Display for Signal {
             Signal::Writes => f.write_str("writes"),
             Signal::OperationAt(name, node) => write!(f, "`{name}` at {node}"),
             Signal::Requests => f.write_str("requests"),
-            Signal::Errors(kind) => write!(f, "requests that {}", kind.describe()),
             Signal::Health(node) => write!(f, "health check of {node}"),
             Signal::FinalReads(node) => write!(f, "final reads through {node}"),
             Signal::Scenario => f.write_str("requests of the scenario"),
@@ -200,7 +190,10 @@ pub struct Limits {
     /// not reported.
     #[serde(with = "humantime_serde")]
     pub min_failure: Duration,
-    /// The minimum number of requests from which the share of errors is computed.
+    /// The share of requests and health checks that may fail. `None` is the default for a program.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub expected_errors: Option<Share>,
+    /// The most requests that the check needs, if none of them fails.
     pub window: u64,
     /// How long the check waits to collect `window` requests, and for operations that the workload rarely
     /// sends.
@@ -307,7 +300,7 @@ impl Timeline {
 pub enum Judgement {
     /// This signal still fails or needs more samples, and there is time left.
     Pending(Signal),
-    /// The system has been as good as before the first fault since this time.
+    /// The system has been healthy since this time.
     At(Time),
     /// A signal kept failing beyond the timeout.
     Missed(Outage),

@@ -44,7 +44,7 @@ pub use rashomon_remote::kubectl;
 pub use rashomon_remote::pods::{PodLease, set_agent_image, survey_pods};
 pub use rashomon_sandbox::assertions::{FalseAssertion, SdkFindings};
 pub use rashomon_sandbox::disk::{acquire_disk, best_disk, check_disk, check_fuse};
-pub use rashomon_sandbox::log_watch::{LogFindings, LogMatches};
+pub use rashomon_sandbox::log_watch::{LogFindings, LogMatches, is_of_detector};
 pub use rashomon_sandbox::messages::Traps;
 pub use rashomon_sandbox::supervisor::{check_clocks, check_slow_disks, check_threads, holdable_calls};
 pub use rashomon_sandbox::{command, container, links};

@@ -68,7 +68,9 @@ impl Presence {
             Attempt::Error(error) => {
                 matches!(error.code, Timeout | NodeNotFound | TemporarilyUnavailable | Crash)
             }
-            Attempt::Classified(kind, _) => *kind == ReasonKind::Unavailable,
+            Attempt::Classified(kind, _) => {
+                matches!(kind, ReasonKind::Unavailable | ReasonKind::Overloaded | ReasonKind::Indeterminate)
+            }
             Attempt::Reply(_) | Attempt::Malformed(_) => false,
         };
         self.attempts.fetch_add(1, SeqCst);

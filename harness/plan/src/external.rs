@@ -7,6 +7,7 @@ use std::collections::BTreeMap;
 use std::fmt::Debug;
 use std::time::Duration;
 
+use rashomon_core::recovery::Share;
 use rashomon_core::rpc::Body;
 use rashomon_core::{FaultKind, TestCommand};
 use rashomon_results::{Note, UsedImage};
@@ -79,6 +80,9 @@ pub trait ExternalProgram: Any + Debug + Send + Sync {
 
     /// How long the slowest node may take until it is ready.
     fn start_timeout(&self) -> Duration;
+
+    /// The share of requests and health checks that may fail without a fault, if the file declares one.
+    fn expected_errors(&self) -> Option<Share>;
 
     /// The reason why a cluster of this size cannot be crashed during its first start, or `None` if it can.
     fn first_start_obstacle(&self, nodes: u16) -> Option<&'static str>;

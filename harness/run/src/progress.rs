@@ -43,7 +43,7 @@ impl Phase {
             Phase::FinalReads => "final reads",
             Phase::Stopping => "stopping nodes",
             Phase::Checking => "checking",
-            Phase::Repeating => "inconclusive: repeating the last trials without the suspected cause",
+            Phase::Repeating => "repeating the test without the suspected cause of a failure",
             Phase::Reporting => "writing the report",
         }
     }

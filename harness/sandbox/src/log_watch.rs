@@ -1,6 +1,6 @@
 //! Finds lines in the output of a node that show a bug.
 
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, LazyLock, Mutex, PoisonError};
 
 use rashomon_core::{NodeId, ProbeRecord, Time, Value};
 use rashomon_process::notice::{Notice, beginning};
@@ -9,13 +9,14 @@ use regex_lite::Regex;
 
 use crate::assertions::SdkFindings;
 
-/// How sanitizers, race detectors and language runtimes begin their reports, and how servers report a
-/// segmentation fault of a worker process.
-const REPORTS: [&str; 13] = [
-    "Sanitizer: ",
-    ": runtime error: ",
-    "WARNING: DATA RACE",
-    "Possible data race during",
+/// How sanitizers and race detectors begin their reports. These lines are fatal in any log, as if `fatal-log`
+/// matched them. The tools are LLVM's and GCC's sanitizers, Go's race detector, and Helgrind.
+const DETECTORS: &str =
+    r"(ERROR|WARNING): \w+Sanitizer: |:\d+:\d+: runtime error: |WARNING: DATA RACE|Possible data race during";
+/// Each of those lines has one of these texts, which are much faster to find.
+const DETECTOR_WORDS: [&str; 4] = ["Sanitizer: ", ": runtime error: ", "DATA RACE", "data race during"];
+/// How language runtimes begin their reports, and how servers report a segmentation fault of a worker process.
+const REPORTS: [&str; 9] = [
     " panicked at ",
     "panic: ",
     "http: panic serving",
@@ -55,11 +56,12 @@ impl LogMatches {
 /// The findings in a node's output, over all its processes.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct LogFindings {
-    /// Lines that match the `fatal-log` of the system file.
+    /// Lines that match the `fatal-log` of the system file, or begin the report of a race detector or a
+    /// sanitizer.
     pub fatal: LogMatches,
-    /// The `fatal-log` pattern, with the placeholders of the node filled in.
-    pub fatal_pattern: Option<String>,
-    /// Other lines that report a panic, a data race, a segmentation fault, or a sanitizer's finding.
+    /// The pattern of those lines, with the placeholders of the node filled in.
+    pub fatal_pattern: String,
+    /// Other lines that report a panic or a segmentation fault.
     pub suspicious: LogMatches,
     /// The findings reported by the node's Antithesis SDK.
     pub sdk: SdkFindings,
@@ -109,7 +111,7 @@ impl LogWatch {
 
     /// Examines a line of the node's output.
     pub fn observe(&self, now: Time, line: &str) {
-        let is_fatal = self.fatal.as_ref().is_some_and(|fatal| fatal.is_match(line));
+        let is_fatal = is_of_detector(line) || self.fatal.as_ref().is_some_and(|fatal| fatal.is_match(line));
         let is_suspicious = !is_fatal && REPORTS.iter().any(|report| line.contains(report));
         let mut findings = self.findings.lock().unwrap_or_else(PoisonError::into_inner);
         findings.fatal.observe(now, line, is_fatal);
@@ -124,8 +126,15 @@ impl LogWatch {
     /// The findings so far.
     pub fn findings(&self) -> LogFindings {
         let findings = self.findings.lock().unwrap_or_else(PoisonError::into_inner).clone();
-        LogFindings { fatal_pattern: self.fatal.as_ref().map(ToString::to_string), ..findings }
+        let own = self.fatal.as_ref().map(|fatal| format!("(?:{fatal})|")).unwrap_or_default();
+        LogFindings { fatal_pattern: own + DETECTORS, ..findings }
     }
+}
+
+/// Whether a line begins the report of a race detector or a sanitizer.
+pub fn is_of_detector(line: &str) -> bool {
+    static PATTERN: LazyLock<Regex> = LazyLock::new(|| Regex::new(DETECTORS).expect("the pattern is valid"));
+    DETECTOR_WORDS.iter().any(|word| line.contains(word)) && PATTERN.is_match(line)
 }
 
 #[cfg(test)]
@@ -142,6 +151,9 @@ mod tests {
             "WARNING: ThreadSanitizer: data race (pid=9)",
             "kv.c:3:5: runtime error: signed integer overflow",
             "WARNING: DATA RACE",
+            "==9== Possible data race during write of size 4 at 0x10C014 by thread #1",
+            "http: panic serving 10.0.0.1:5432: runtime error: index out of range [1] with length 1",
+            "==7==WARNING: AddressSanitizer failed to allocate 0x10000000000 bytes",
             "thread 'main' panicked at src/main.rs:2:5:",
             "[ERROR] Worker (pid:12) was sent SIGSEGV!",
             "[alert] 7#7: worker process 8 exited on signal 11 (core dumped)",
@@ -150,7 +162,7 @@ mod tests {
             watch.observe(Time::ZERO, line);
         }
         let LogFindings { fatal, suspicious, .. } = watch.findings();
-        assert_eq!((fatal.count, suspicious.count), (1, 7));
-        assert_eq!(suspicious.excerpt[1], "    #0 0x4f in main");
+        assert_eq!((fatal.count, suspicious.count), (6, 4));
+        assert_eq!(fatal.excerpt[1], "    #0 0x4f in main");
     }
 }

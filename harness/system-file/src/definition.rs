@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use rashomon_adapters::fields::ProgramError;
 use rashomon_adapters::{ClientProtocol, Template, ValueSize};
+use rashomon_core::recovery::Share;
 use rashomon_core::rpc::RequestExample;
 use rashomon_core::{Seed, Value};
 
@@ -74,6 +75,8 @@ pub struct Program {
     /// How long the system may take to serve clients, at startup and once all faults are healed. `None` for
     /// the default.
     pub recovery_timeout: Option<Duration>,
+    /// The share of requests and health checks that may fail without a fault. `None` for the default.
+    pub expected_errors: Option<Share>,
     /// How long the slowest node may take until it is ready.
     pub start_timeout: Duration,
     /// How long an operation of a client may take. Zero without a `[client]`.

@@ -4,7 +4,7 @@ use rashomon_results::services::ServiceTable;
 use rashomon_results::trials::{TrialResult, TrialStatus};
 use rashomon_results::{Note, NoteKind, RunFinding, RunVerdict, Status};
 
-use crate::judge::of_other_run;
+use crate::control::of_other_run;
 use crate::known;
 
 /// The checker name of a finding that comes from another cluster of the same test.

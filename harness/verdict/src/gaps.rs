@@ -1,35 +1,35 @@
 //! Finds the ways in which a run has tested too little to be valid. Such a run is *vacuous*, and its verdict
 //! is unknown.
 
-use crate::recovery::{Tally, has_too_many_errors};
 use rashomon_core::{Cause, FaultKind, NodeId, Problem, Time, Validity, Verdict};
 use rashomon_results::services::Observed;
 use rashomon_results::{Coverage, Ended, Note, NoteKind, Overlap, Totals};
 
 use super::{InjectedFault, Rules, Work};
+use crate::conclusions::Conclusions;
+use crate::recovery::{Expectation, Tally, advice};
 use crate::thresholds::{FEW_OPERATIONS, MIN_EXECUTED, MIN_SERVED};
 use crate::{Record, starvation};
 
-/// Marks the faults that could have no effect, and returns a problem for each way in which too little
-/// happened.
-pub(super) fn report(record: &mut Record, rules: &Rules) -> Vec<Problem> {
+/// Marks the faults that could have no effect, and adds a problem for each way in which too little happened.
+pub(super) fn report(record: &Record, rules: &Rules, found: &mut Conclusions) {
     let guarantees = rules.guarantees;
     if record.ended == Ended::Shell {
-        return Vec::from_iter(report_shell(record));
+        return report_shell(record, found);
     }
-    let baseline = report_baseline(record);
+    let baseline = report_baseline(record, rules, &mut found.notes);
     let stale_answers = report_stale_answers(record);
     if guarantees.is_black_box {
-        mark_idle_faults(record);
+        mark_idle_faults(record, found);
     }
-    note_few_races(record);
+    found.notes.extend(few_races(record));
     // If the budget or `--only` has left out trials, some kinds of fault may have had no effect. That does
     // not make the run vacuous, unless the user has named one that was never injected; the verdict lists
     // those kinds as untested. But stalls must not have used up the budget, since a calm machine might have
     // found a violation in that time.
     let is_starved = starvation::is_starved(&record.stalls, Time::ZERO..record.totals.duration);
     let is_out_of_time = record.ended == Ended::Budget && !is_starved;
-    for fault in record.coverage.values_mut().filter(|fault| fault.took_effect == 0) {
+    for fault in found.coverage.iter_mut().filter(|fault| fault.took_effect == 0) {
         // A custom fault that was injected without effect has a failing command, which more time would not
         // fix.
         if fault.kind.is_custom() && fault.injected > 0 {
@@ -38,7 +38,7 @@ pub(super) fn report(record: &mut Record, rules: &Rules) -> Vec<Problem> {
         fault.idle |= is_out_of_time || guarantees.is_selection && fault.injected > 0;
         fault.idle &= !record.missing_kinds.iter().any(|name| name == fault.kind.name());
     }
-    let faults = || record.coverage.values();
+    let faults = || found.coverage.iter();
     let all_idle = !guarantees.may_avoid_faults
         && !guarantees.is_control_run
         && faults().any(|fault| fault.idle)
@@ -47,34 +47,30 @@ pub(super) fn report(record: &mut Record, rules: &Rules) -> Vec<Problem> {
     let has_untested = faults().any(|fault| fault.took_effect == 0 && !fault.idle);
     let stalled = (record.ended == Ended::Budget && is_starved && has_untested)
         .then(|| "the machine was so busy that not all faults fitted into the --budget".to_owned());
-    stalled
-        .into_iter()
-        .chain(all_idle)
-        .chain(unobserved_faults(record, rules))
-        .chain(too_little_work(record))
-        .map(|gap| vacuous(&gap))
-        .chain(baseline)
-        .chain(stale_answers)
-        .collect()
+    let gaps = stalled.into_iter().chain(all_idle).chain(unobserved_faults(record, rules));
+    let gaps = gaps.chain(too_little_work(record)).map(|gap| vacuous(&gap));
+    found.problems.extend(gaps.chain(baseline).chain(stale_answers));
 }
 
 fn vacuous(reason: &str) -> Problem {
     Problem::new(Cause::Vacuous, format!("vacuous: {reason}"))
 }
 
-/// Shows the errors of the baseline, since a recovery check allows as many. With too many, the run is not
-/// just vacuous: searches ignore such runs, and these errors may be a bug.
-fn report_baseline(record: &mut Record) -> Option<Problem> {
+/// Shows the errors before the first fault. With more than expected, the run is not just vacuous: searches
+/// ignore such runs, and these errors may be a bug.
+fn report_baseline(record: &Record, rules: &Rules, notes: &mut Vec<Note>) -> Option<Problem> {
     let Tally { total, errors } = record.baseline;
-    let failed = format!("{errors} of {total} requests failed without any fault");
-    if has_too_many_errors(record.baseline) {
-        let advice = if record.suggests_overload() { ". Most timed out, so try a lower --rate" } else { "" };
-        return Some(Problem::new(Cause::Inconclusive, format!("inconclusive: {failed}{advice}")));
+    let last = record.baseline_error.as_ref().map(|error| format!(", the last with: {error:.200}"));
+    let failed = format!("{errors} of {total} requests failed without any fault{}", last.unwrap_or_default());
+    if Expectation::of(rules.expected_errors).is_exceeded_by(record.baseline, 1.0) {
+        let advice = if record.suggests_overload() {
+            "Most timed out, so try a lower --rate".to_owned()
+        } else {
+            advice(record.baseline)
+        };
+        return Some(Problem::new(Cause::Inconclusive, format!("inconclusive: {failed}. {advice}")));
     }
-    if errors > 0 {
-        let text = format!("{failed}, so recovery checks allow a similar share of errors");
-        record.notes.push(Note::new(NoteKind::Scope, text));
-    }
+    notes.extend((errors > 0).then(|| Note::new(NoteKind::Scope, failed)));
     None
 }
 
@@ -91,20 +87,20 @@ fn report_stale_answers(record: &Record) -> Option<Problem> {
 
 /// Says if hardly any requests had the chance to race. The run is not vacuous, since it still tests much
 /// else.
-fn note_few_races(record: &mut Record) {
-    if !record.totals.overlap.is_some_and(Overlap::is_too_rare) {
-        return;
-    }
+fn few_races(record: &Record) -> Option<Note> {
     let text = "hardly any requests overlapped, so this run shows little about races. Raise the \
                 --concurrency or the --rate, or use --set workload.arrivals=bursts";
-    record.notes.push(Note::new(NoteKind::FewRaces, text.to_owned()));
+    let is_rare = record.totals.overlap.is_some_and(Overlap::is_too_rare);
+    is_rare.then(|| Note::new(NoteKind::FewRaces, text.to_owned()))
 }
 
 /// A person chooses the faults and the pace, so a shell only needs one request that succeeded. A fault
 /// without effect is listed as untested.
-fn report_shell(record: &mut Record) -> Option<Problem> {
-    record.coverage.values_mut().for_each(|fault| fault.idle = fault.took_effect == 0);
-    (record.operations.executed == 0).then(|| vacuous("no request of the shell succeeded"))
+fn report_shell(record: &Record, found: &mut Conclusions) {
+    found.coverage.iter_mut().for_each(|fault| fault.idle = fault.took_effect == 0);
+    found
+        .problems
+        .extend((record.operations.executed == 0).then(|| vacuous("no request of the shell succeeded")));
 }
 
 /// Reports a run whose faults all hit services that no request, health check or test depends on.
@@ -152,15 +148,15 @@ fn too_little_work(record: &Record) -> Option<String> {
 }
 
 /// Marks the faults that were active while a program gave them nothing to affect.
-fn mark_idle_faults(record: &mut Record) {
+fn mark_idle_faults(record: &Record, found: &mut Conclusions) {
     let was_healed = |fault: &Coverage| fault.injected > 0 && fault.unfinished == 0;
-    for fault in record.coverage.values_mut().filter(|fault| was_healed(fault) && fault.took_effect == 0) {
+    for fault in found.coverage.iter_mut().filter(|fault| was_healed(fault) && fault.took_effect == 0) {
         let silence = (fault.kind.is_link() && record.messages == Some(0))
             .then_some("the nodes never sent each other a message");
         let Some(reason) = silence.or(fault.kind.spec().idle_reason) else { continue };
         fault.idle = true;
         let text = format!("{} had nothing to affect: {reason}", fault.kind);
-        record.notes.push(Note::new(NoteKind::IdleFault, text));
+        found.notes.push(Note::new(NoteKind::IdleFault, text));
     }
 }
 

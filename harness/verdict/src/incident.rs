@@ -6,6 +6,8 @@ use std::fmt;
 use rashomon_core::{Cause, NodeId, Problem};
 use serde::{Deserialize, Serialize};
 
+use crate::recovery::{Tally, advice};
+
 /// An event that is no violation, but rules out a valid verdict. Its strings are only quoted in messages.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(tag = "kind", rename_all = "kebab-case")]
@@ -23,9 +25,12 @@ pub enum Incident {
     Overloaded { node: NodeId },
     /// A value was within its limit, but was measured on a starved machine.
     StarvedMeasurement { limit: String, found: String },
-    /// Stalls may have caused errors in the baseline, each time that it began. Those errors would hide
-    /// later ones.
+    /// Stalls may have caused errors before the first fault, which have not ended.
     StalledBaseline,
+    /// The health check of a node failed more often than expected before the first fault.
+    FailingHealthCheck { node: NodeId, results: Tally, error: String },
+    /// More requests than expected failed in a mix, and its repetition has not cleared that.
+    FailingMix { mix: String, results: Tally, error: String },
     /// The harness could not send a request.
     Unsent { error: String },
     /// Some faults of a replay did not meet the points at which they were recorded.
@@ -45,7 +50,7 @@ pub enum Incident {
     /// A check failed with replies of status 429.
     RateLimited { symptom: String },
     /// A recovery check ended without enough samples either way.
-    TooFewSamples { symptom: String },
+    TooFewSamples { symptom: String, errors: Option<Tally> },
     /// The command `verify` no longer runs its tests.
     VerifySkipped,
     /// The run has acted on a failed recovery, but its stored samples show no failure.
@@ -92,7 +97,9 @@ impl Incident {
             | Incident::FinalReadsTimedOut { .. }
             | Incident::BacklogTimedOut { .. }
             | Incident::UnreadableAssertions { .. } => Cause::Budget,
-            Incident::FailedUnderFault { .. }
+            Incident::FailingHealthCheck { .. }
+            | Incident::FailingMix { .. }
+            | Incident::FailedUnderFault { .. }
             | Incident::RateLimited { .. }
             | Incident::TooFewSamples { .. }
             | Incident::VerifySkipped
@@ -170,10 +177,27 @@ impl fmt::Display for Incident {
                  429. If the program has one, raise it for the test or lower the --rate. Otherwise this \
                  is a bug"
             ),
-            Incident::TooFewSamples { symptom } => write!(
+            Incident::TooFewSamples { symptom, errors } => write!(
                 f,
                 "inconclusive: {symptom}. That is no recovery, but the samples are too few to rule out \
-                 chance"
+                 chance{}",
+                errors.map(|errors| format!(". {}", advice(errors))).unwrap_or_default()
+            ),
+            Incident::FailingHealthCheck { node, results, error } => write!(
+                f,
+                "inconclusive: {} of {} health checks of {node} failed without any fault, the last with: \
+                 {error:.200}. {}",
+                results.errors,
+                results.total,
+                advice(*results)
+            ),
+            Incident::FailingMix { mix, results, error } => write!(
+                f,
+                "inconclusive: {} of {} requests failed while no fault was active and the workload had \
+                 `{mix}`, the last with: {error:.200}. {}",
+                results.errors,
+                results.total,
+                advice(*results)
             ),
             Incident::VerifySkipped => write!(
                 f,

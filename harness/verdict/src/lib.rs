@@ -19,6 +19,8 @@ mod threads;
 
 pub mod thresholds;
 mod judge;
+mod conclusions;
+mod control;
 pub mod recovery;
 mod rows;
 mod conditions;

@@ -3,10 +3,10 @@
 use std::time::Duration;
 
 use rashomon_core::recovery::Timeline;
-use rashomon_core::{Anomaly, Class, FaultId, FaultKind, HeldCall, NodeId, Point, ProcessExit, Time};
+use rashomon_core::{Anomaly, Class, FaultId, FaultKind, HeldCall, NodeId, Point, ProcessExit, Stalls, Time};
 use serde::{Deserialize, Serialize};
 
-use crate::thresholds::{OPERATION_MARGIN, TIMEOUT_DIVISOR};
+use crate::thresholds::{OPERATION_MARGIN, REACTION_TIME, TIMEOUT_DIVISOR};
 
 /// A failure that may be tolerated: an exit or a missed deadline. Safety violations and malformed replies are
 /// never tolerated, so they are not represented here.
@@ -63,6 +63,9 @@ pub struct Late {
     /// Whether one of those nodes was not stuck in its start. It may refuse to serve on purpose, and other
     /// nodes may wait for it.
     pub may_refuse: bool,
+    /// When the program began to refuse a random mix, if it has not served since.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub refuses_since: Option<Time>,
     /// Whether the system has worked at times, as opposed to a hang. The judge finds that in the samples.
     #[serde(skip)]
     pub is_intermittent: bool,
@@ -157,6 +160,12 @@ impl InjectedFault {
     /// Whether the fault was injected at a message point.
     pub fn is_at_message(&self) -> bool {
         matches!(self.point, Some(Point::Message(_)))
+    }
+
+    /// Whether a process has ended during this fault, in the reaction time after it, or in a later start.
+    pub(crate) fn is_just_before(&self, exit: &ProcessExit, stalls: &Stalls) -> bool {
+        self.from <= exit.at
+            && (exit.ready_for.is_zero() || stalls.active(self.until..exit.at) <= REACTION_TIME)
     }
 
     /// An active fault without a target.

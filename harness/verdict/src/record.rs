@@ -1,6 +1,7 @@
 //! The facts of a run, which are stored as `facts.json`.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Range;
 
 use rashomon_core::recovery::Tally;
 use rashomon_core::{Anomaly, Assertion, Class, FaultId, FaultKind, Link, NodeId, Stalls, Time, Verdict};
@@ -36,6 +37,9 @@ pub struct Facts {
     pub rules: Rules,
     /// What the run has observed.
     pub record: Record,
+    /// The notes on what came after the run, such as its control run.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub notes: Vec<Note>,
     /// The results of the user's own checkers: commands, and checkers in a Rust test. A later check cannot
     /// run those by itself.
     pub own_results: Vec<Verdict>,
@@ -156,8 +160,8 @@ pub struct BrokenInvariant {
     pub because: String,
 }
 
-/// What a run has observed, apart from its history and its schedule. It is an output: the interpreter makes
-/// it only when the run has ended.
+/// What a run has observed, apart from its history and its schedule. It is made when the run has ended, and
+/// never changes once its nodes are stopped.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 #[serde(default)]
 #[expect(clippy::struct_excessive_bools, reason = "each is a fact of its own")]
@@ -184,13 +188,13 @@ pub struct Record {
     /// When the adaptive nemesis found the system healthy between two trials.
     pub recovery_checks: Vec<Time>,
     /// The times in which a program served no read, or no write.
-    pub outages: Vec<std::ops::Range<Time>>,
+    pub outages: Vec<Range<Time>>,
     /// The time span of the workload's closing phase. The first entry applies
     /// if a checker reports a missed timeout, and the second if it reports a single late operation.
     pub closing: Option<[Late; 2]>,
     /// The time from the last healing to the end of the final reads, if the system got a fixed `settle` time
     /// to converge. For a system with a backlog, the time of a failed recovery that stalls may have delayed.
-    pub settling: Option<std::ops::Range<Time>>,
+    pub settling: Option<Range<Time>>,
     /// Whether the run has measured stalls. A simulation has none.
     pub is_in_real_time: bool,
     /// The time that the machine or the harness has taken from the system.
@@ -201,16 +205,19 @@ pub struct Record {
     pub operations: Work,
     /// The writes among those operations.
     pub writes: Work,
-    /// The first attempts of the requests in a program's baseline, and their errors.
+    /// The first attempts of a program's requests between its start and the first fault, and their errors.
     pub baseline: Tally,
-    /// How many requests of the baseline have timed out.
+    /// How many of those requests have timed out.
     pub baseline_timeouts: u64,
+    /// The last of those errors.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub baseline_error: Option<String>,
     /// The reads when no replica had a reason to be behind. Errors are answers that lacked an old write.
     pub stale_answers: Tally,
     /// The number of messages between nodes, if it is known.
     pub messages: Option<u64>,
     /// Indices of the events of the final reads after settling; empty unless all of these reads succeeded.
-    pub final_reads: std::ops::Range<u64>,
+    pub final_reads: Range<u64>,
     /// Whether the run was cut short before all final reads had succeeded.
     pub lacks_final_reads: bool,
     /// Whether the final reads succeeded while every node ran.

@@ -9,10 +9,11 @@ use rashomon_checkers::isolation::Level;
 use rashomon_core::{
     AnyProbe, FaultKind, FaultName, Invariant, NodeId, NodeNames, Origin, Role, RoleInfo, Roles, Serves,
 };
-use rashomon_plan::{KnownEntry, Plan};
+use rashomon_plan::{ExternalProgram, KnownEntry, Plan};
 use serde::{Deserialize, Serialize};
 
 use crate::Record;
+use crate::recovery::Share;
 
 /// What a run is checked against.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
@@ -33,6 +34,9 @@ pub struct Rules {
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub(crate) skipped_invariants: Vec<String>,
     pub(crate) settle: Duration,
+    /// The share of errors that the system file declares.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) expected_errors: Option<Share>,
     /// The time limit, if the user has set it and the clients should stop there.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) time_limit: Option<Duration>,
@@ -94,6 +98,7 @@ impl Rules {
                 .map(|one| one.name.to_owned())
                 .collect(),
             settle: system.settle,
+            expected_errors: system.kind.external().and_then(ExternalProgram::expected_errors),
             // The clients of a measured run go on until the system has recovered.
             time_limit: (plan.clocks.is_time_limit_set && plan.measure.is_none()).then_some(plan.time_limit),
             stretch: plan.clocks.stretch,

@@ -48,9 +48,10 @@ fn of_exit(exit: &ProcessExit, guarantees: Guarantees, run: Conditions<'_>) -> O
     let stalls = run.stalls;
     let end = exit.at - REACTION_TIME..exit.at;
     let has_starved = has_starved_second(stalls, end.clone());
-    // A baseline is complete only at the first fault.
-    let is_after_baseline = run.faults.iter().any(|fault| (run.start..=exit.at).contains(&fault.from));
-    let is_proven = is_after_baseline && works_despite_stalls(end.clone(), guarantees, run);
+    // The exit has repeated after the same fault, and the node had started without one.
+    let is_proven = guarantees.is_control_run
+        && run.faults.iter().any(|fault| fault.is_just_before(exit, stalls))
+        && weak_start(guarantees, run).is_none();
     // A process may notice only much later that it has lost a connection.
     standstill(stalls, exit.started..exit.at)
         .or_else(|| (has_starved && !is_proven).then(|| describe(stalls, end)))

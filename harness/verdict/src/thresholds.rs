@@ -5,6 +5,8 @@
 
 use std::time::Duration;
 
+use rashomon_core::recovery::Share;
+
 // What a correct program may do.
 
 /// How long a program that looks ready may still be starting: it connects to its dependencies, loads its
@@ -28,46 +30,44 @@ pub const MAX_FAILED_STARTS: usize = 3;
 /// restart does the same work and also recovers its data.
 pub const FIRST_STARTS: u32 = 2;
 
-// The baseline.
+// What counts as healthy.
 
-/// The number of requests that the baseline should have. It can then show a share of errors of 1%.
-pub const BASELINE_REQUESTS: u64 = 100;
-/// The longest time spent on those requests. A slow system gets a smaller baseline, and keeps its time for
-/// faults.
-pub const MAX_BASELINE_TIME: Duration = Duration::from_secs(15);
-/// The largest share of errors with which a baseline shows a working system. A recovery check allows as many
-/// errors, so with more it would hardly notice an outage.
-pub const MAX_BASELINE_ERRORS: f64 = 0.25;
-/// An operation is reliable if at most this share of its requests failed or was redirected in the baseline.
-/// With a leader or shards, that share is at least about a half.
-pub const MAX_UNRELIABLE_SHARE: f64 = 0.1;
-/// How often a baseline begins again because of stalls. A machine that stalls a third time will not calm
-/// down.
-pub const MAX_STALLED_BASELINES: u32 = 2;
-
-// The evidence of a recovery.
-
+/// The share of requests and health checks that a healthy program may fail, unless its file says otherwise.
+/// It lets a program have an error now and then.
+pub const EXPECTED_ERRORS: Share = Share::percent(2);
+/// The same for a system that has no system file, and so cannot declare its share.
+pub const UNDECLARED_ERRORS: Share = Share::percent(5);
+/// A share of errors is too high from this multiple of the expected one. Without such a gap, no number of
+/// samples could decide a share near the limit.
+pub const ERROR_FACTOR: f64 = 1.5;
 /// The significance level: errors count as evidence only if their probability by chance is below this. A
 /// search makes hundreds of checks, and none of them may report a correct program.
 pub const CHANCE: f64 = 0.001;
-/// The share of errors after a fault may be this multiple of that in the baseline, plus [`ERROR_MARGIN`]. The
-/// baseline is only an estimate.
-pub const ERROR_FACTOR: f64 = 1.5;
-/// A share of errors that is too small to matter. It lets a program without errors in its baseline have one
-/// now and then.
-pub const ERROR_MARGIN: f64 = 0.02;
-/// The number of requests from which a share of errors or of stale answers is computed. If one in eight
-/// fails, so many successes in a row have a probability of 0.5%.
-pub const WINDOW: u64 = 40;
-/// The same for the command `verify`, once it has failed. One run may take a minute.
-pub const VERIFY_WINDOW: u64 = 10;
-/// The same for a health check, once it has failed. One failure among them is tolerated, as supervisors do.
-pub const HEALTH_WINDOW: u64 = 4;
+/// The number of successes in a row that show a healthy program. If one request in twenty fails, they have a
+/// probability of 0.6%. It is also the size of the baseline.
+pub const WINDOW: u64 = 100;
+/// The same for fresh answers, and for requests that have had no error and would make the check slow. If one
+/// in twenty fails, so many have a probability of 13%, and if one in eight does, of 0.5%.
+pub const CLEAN_WINDOW: u64 = 40;
+/// The same for the requests of a slow system, and for a check that comes and goes.
+pub const SHORT_WINDOW: u64 = 10;
+/// The same for a health check that has failed in an outage, and for a slow `verify`. One run of that command
+/// may take a minute.
+pub const MIN_CHECKS: u64 = 4;
+
+// The baseline.
+
+/// The longest time spent on one [`WINDOW`] of requests. A slow system gets a smaller baseline, and keeps its
+/// time for faults.
+pub const MAX_BASELINE_TIME: Duration = Duration::from_secs(15);
+/// An operation is reliable if at most this share of its requests failed or was redirected in the baseline.
+/// With a leader or shards, that share is at least about a half.
+pub const MAX_UNRELIABLE_SHARE: f64 = 0.1;
+
+// The evidence of a recovery.
+
 /// How long a run waits for samples that come slowly, such as those of a rare operation.
 pub const SAMPLING_TIME: Duration = Duration::from_secs(5);
-/// After the [`SAMPLING_TIME`], the window is divided by this. Otherwise the checks of a slow system would
-/// leave no time for faults.
-pub const SLOW_DIVISOR: u64 = 4;
 /// A signal must have failed for the timeout divided by this, so that one brief failure after the timeout is
 /// not reported. For the same reason, a delay must be that long to explain a missed timeout.
 pub const TIMEOUT_DIVISOR: u32 = 4;

@@ -1,7 +1,7 @@
 //! The conditions under which a failure is tolerated.
 
 use libc::{SIGFPE, SIGILL, SIGSEGV, SIGTERM};
-use rashomon_core::{JobsDone, ProcessExit, Time, ToleranceRule};
+use rashomon_core::{Downtime, JobsDone, ProcessExit, Time, ToleranceRule};
 use rashomon_results::ToleratedFailure;
 
 use super::{Conditions, DeadlineKind, Guarantees, InjectedFault, Late, Symptom, starvation};
@@ -29,18 +29,21 @@ pub fn tolerate<'a>(
         observed: String::new(),
         count: 0,
     };
-    let (restart, from) = match symptom {
+    let (usual, from) = match symptom {
         Symptom::Exit(exit) if is_fatal(exit) => return None,
         Symptom::Exit(exit) => {
-            // A restart after a standstill may have repaired the system, and so hidden a failure.
-            let is_after_stall = starvation::has_long_stall(run.stalls, exit.at..exit.at);
-            let is_covered = exit.is_planned()
-                || exit.restarts && !is_after_stall && has_outside_cause(exit, guarantees, run);
-            let restart = is_covered
-                .then(|| without_fault(ToleranceRule::RestartPolicy, vec![exit.node], Time::ZERO, exit.at));
+            let restart = by_restart_policy(exit, guarantees, run).map(|tolerance| {
+                let from = if tolerance == ToleranceRule::LateExit { exit.started } else { Time::ZERO };
+                without_fault(tolerance, vec![exit.node], from, exit.at)
+            });
             (restart, exit.at)
         }
-        Symptom::Late(late) => (None, late.from),
+        Symptom::Late(late) => {
+            let since = late.refuses_since.filter(|_| matches!(late.deadline, DeadlineKind::Timeout(_)));
+            let heavy_mix =
+                since.map(|since| without_fault(ToleranceRule::HeavyMix, Vec::new(), since, late.until));
+            (heavy_mix, late.from)
+        }
     };
     let starvation = starvation::explanation(symptom, guarantees, run)
         .map(|_| without_fault(ToleranceRule::Starvation, Vec::new(), from, symptom.time()));
@@ -54,7 +57,7 @@ pub fn tolerate<'a>(
             })
         })
     });
-    restart.into_iter().chain(starvation).chain(of_faults).min_by_key(|used| !used.tolerance.spec().allows)
+    usual.into_iter().chain(starvation).chain(of_faults).min_by_key(|used| !used.tolerance.spec().allows)
 }
 
 /// Whether the process ended by a signal that is never tolerated.
@@ -62,20 +65,44 @@ pub(super) fn is_fatal(exit: &ProcessExit) -> bool {
     exit.signal.is_some_and(|signal| FATAL_SIGNALS.contains(&signal))
 }
 
-/// Whether the first start of the system or a fault may have caused an exit.
-///
-/// A fault at any node can break a connection that the process uses only much later. So what matters is
-/// whether the process started before the fault's effects were over, and not when it exited.
-fn has_outside_cause(exit: &ProcessExit, guarantees: Guarantees, run: Conditions<'_>) -> bool {
+/// The rule by which the restart policy of a process covers its exit, if it does.
+fn by_restart_policy(
+    exit: &ProcessExit,
+    guarantees: Guarantees,
+    run: Conditions<'_>,
+) -> Option<ToleranceRule> {
     let Conditions { faults, stalls, start, .. } = run;
+    if exit.is_planned() {
+        return Some(ToleranceRule::RestartPolicy);
+    }
+    // A restart after a standstill may have repaired the system, and so hidden a failure.
+    if !exit.restarts || starvation::has_long_stall(stalls, exit.at..exit.at) {
+        return None;
+    }
     let is_first_start = start == Time::ZERO || stalls.active(start..exit.at) <= START_TIME;
-    let may_have_reached = |fault: &InjectedFault| {
+    if is_first_start && !exit.has_served && exit.jobs != JobsDone::Yes {
+        return Some(ToleranceRule::RestartPolicy);
+    }
+    // A fault at any node can break a connection that the process uses only much later. So it may be the
+    // cause if the process started before its effects were over.
+    let may_have_reached = |fault: &&InjectedFault| {
         // Crashes of the first start explain nothing once the system serves.
         let is_over = fault.until < start && start <= exit.at;
         let aftermath = guarantees.recovery_time + fault.sets_back;
         !is_over && fault.from <= exit.at && stalls.active(fault.until..exit.started) <= aftermath
     };
-    is_first_start && !exit.has_served && exit.jobs != JobsDone::Yes || faults.iter().any(may_have_reached)
+    let mut suspects = faults.iter().filter(may_have_reached).peekable();
+    suspects.peek()?;
+    // The system works under a fault such as a wrong clock, so an exit may just coincide with that.
+    let is_plain_cause = |fault: &InjectedFault| {
+        let kind = fault.kind;
+        let may_break = kind.spec().downtime != Downtime::None || kind.is_link() || kind.is_connection();
+        let served_until = if may_break { fault.until } else { fault.from };
+        fault.is_just_before(exit, stalls) && exit.last_success.is_none_or(|time| time <= served_until)
+    };
+    // A control run with faults is there to decide another failure.
+    let is_plain = guarantees.is_control_run || suspects.any(is_plain_cause);
+    Some(if is_plain { ToleranceRule::RestartPolicy } else { ToleranceRule::LateExit })
 }
 
 /// Returns the time of the failure if `tolerance` applies to it because of `fault`.
@@ -130,7 +157,10 @@ fn covered_until(
                     > timeout?.deadline.margin()
         }
         ToleranceRule::FailedHeal => fault.has_failed_heal && timeout.is_some(),
-        ToleranceRule::RestartPolicy | ToleranceRule::Starvation => false,
+        ToleranceRule::RestartPolicy
+        | ToleranceRule::LateExit
+        | ToleranceRule::HeavyMix
+        | ToleranceRule::Starvation => false,
     };
     (covers && fault.from <= at).then_some(at)
 }

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::ops::Range;
 use std::time::Duration;
 
-use rashomon_core::{FaultId, Time};
+use rashomon_core::{FaultId, FaultKind, Time};
 use rashomon_results::measurement::Recovery;
 use rashomon_results::services::Observed;
 use rashomon_results::trials::{TrialResult, TrialStatus};
@@ -17,6 +17,7 @@ use crate::Facts;
 
 /// When a trial took place.
 #[derive(Clone, Debug, Serialize, Deserialize)]
+#[expect(clippy::struct_excessive_bools, reason = "each is a fact of its own")]
 pub struct TrialSpan {
     /// The name, such as `kill db`.
     pub name: String,
@@ -30,6 +31,9 @@ pub struct TrialSpan {
     pub until: Time,
     /// Whether its recovery check has passed.
     pub has_passed: bool,
+    /// Whether the time limit came while the trial still had steps.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_cut_short: bool,
     /// The number of the trial's faults that were skipped because of a limit such as `max-down`.
     pub refused: u64,
 }
@@ -71,6 +75,12 @@ impl TrialSpan {
         let recovery = recoveries.into_iter().filter_map(Recovery::length).max();
         let (status, mut summary) = if !self.has_passed {
             (TrialStatus::Skipped, "its recovery check came to no result".to_owned())
+        } else if self.is_cut_short
+            && !self.is_quiet
+            && own.iter().all(|fault| fault.kind == FaultKind::SlowDisk)
+        {
+            // A slow disk only prepares another fault.
+            (TrialStatus::Skipped, "the time limit came first".to_owned())
         } else if coverage == Some(Observed::No) {
             (TrialStatus::Unobserved, "not observed: no request, health check or test noticed it".to_owned())
         } else if has_effect && coverage == Some(Observed::ByOwnHealthCheck) {
@@ -170,6 +180,7 @@ mod tests {
                 from,
                 until,
                 has_passed,
+                is_cut_short: false,
                 refused: 0,
             };
             let suspects = suspects.iter().copied().map(FaultId).collect();

@@ -170,7 +170,9 @@ impl Protocol for Http {
         self.record_acceptance(kind, expressed, &reply, &result);
         let kind = match status.as_u16() {
             429 => ReasonKind::Throttled,
-            500.. => ReasonKind::Unavailable,
+            500 => ReasonKind::Indeterminate,
+            503 | 504 => ReasonKind::Overloaded,
+            501.. => ReasonKind::Unavailable,
             _ => return result,
         };
         result.map(|attempt| attempt.classified(kind)).map_err(|attempt| attempt.classified(kind))

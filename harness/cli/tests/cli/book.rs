@@ -53,7 +53,7 @@ fn essay(source: &str) -> String {
 fn pictures(system: &str) -> Vec<String> {
     let file = format!("systems/pictures/{system}.toml");
     let text = fs::read_to_string(root().join(&file))
-        .unwrap_or_else(|_| panic!("{system} has no picture: add {file}; see docs/development/extending.md"));
+        .unwrap_or_else(|_| panic!("{system} has no picture: add {file}; see contributing/systems.md"));
     let mut pictures = Vec::from_iter(toml::from_str::<toml::Table>(&text).unwrap());
     pictures.sort_by_key(|(name, _)| name != "normal");
     assert!(pictures.first().is_some_and(|(name, _)| name == "normal"), "{file} has no picture `normal`");

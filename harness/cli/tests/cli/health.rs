@@ -196,13 +196,16 @@ fn the_restart_policy_decides_whether_a_program_returns_after_it_lost_a_child() 
 
 #[test]
 fn reports_in_a_log_are_pointed_out_or_fatal() {
+    store("then-race").run().violates("assertion").shows("race detector").shows_once("main.put()");
+    let known = "[[known]]\nanomaly = 'fatal-log'\nlog = 'DATA RACE'\nreason = 'a counter has no lock'";
+    Test { node: known, ..store("then-race") }.run().exits(0).shows("a counter has no lock");
     // The pattern is only in the command.
-    Test { node: r#"fatal-log = "race n1""#, ..store("then-race") }
+    Test { node: r#"fatal-log = "panic n1""#, ..store("then-panic") }
         .run()
         .exits(0)
         .notes("suspicious-log")
-        .shows_once("DATA RACE\n      main.put()");
-    Test { node: r#"fatal-log = "DATA R.CE""#, ..store("then-race") }
+        .shows_once("panic: nil map\n      main.put()");
+    Test { node: r#"fatal-log = "nil m.p""#, ..store("then-panic") }
         .run()
         .violates("assertion")
         .shows_once("main.put()");

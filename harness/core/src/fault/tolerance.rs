@@ -26,6 +26,10 @@ pub enum ToleranceRule {
     RefusedDamagedFile,
     /// The system file allows the exit, and the first start or a fault may have caused it.
     RestartPolicy,
+    /// The system file allows the exit, but the last fault was over, so the program may crash by itself.
+    LateExit,
+    /// A program may refuse requests because the test has sent more than usual.
+    HeavyMix,
     /// A program may have found the damage later.
     DamagedFile,
     /// A timer may be waiting for a wall clock that was set back.
@@ -99,8 +103,20 @@ impl ToleranceRule {
             ToleranceRule::RestartPolicy => ToleranceSpec {
                 allows: true,
                 covers: "the exits that `restart` names, if the node gets ready again",
-                span: "in the first start, after a fault, or [after jobs](#restart-policies)",
+                span: "in the first start, right after a fault, or [after work](#restart-policies)",
                 reason: "its restart policy allows that",
+            },
+            ToleranceRule::LateExit => ToleranceSpec {
+                allows: false,
+                covers: "the same exits",
+                span: "later after a fault",
+                reason: "an earlier fault may have broken a connection of the process",
+            },
+            ToleranceRule::HeavyMix => ToleranceSpec {
+                allows: false,
+                covers: "a failed recovery",
+                span: "from the refusal of a [mix](mixes.md) until the program serves again",
+                reason: "the program began to refuse requests under the load of the test",
             },
             ToleranceRule::DamagedFile => ToleranceSpec {
                 allows: false,

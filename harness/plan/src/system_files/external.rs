@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use rashomon_core::recovery::Share;
 use rashomon_core::rpc::Body;
 use rashomon_core::{FaultKind, TestCommand, Value};
 use rashomon_results::{Note, NoteKind, UsedImage};
@@ -115,6 +116,10 @@ impl ExternalProgram for Program {
 
     fn start_timeout(&self) -> Duration {
         self.start_timeout
+    }
+
+    fn expected_errors(&self) -> Option<Share> {
+        self.expected_errors
     }
 
     fn first_start_obstacle(&self, nodes: u16) -> Option<&'static str> {

@@ -79,7 +79,7 @@ impl FinishedRun {
 
     /// Adds a note to the facts, the verdict and the report.
     pub fn add_note(&mut self, note: Note) -> Result<(), StoreError> {
-        self.facts.record.notes.push(note.clone());
+        self.facts.notes.push(note.clone());
         self.verdict.notes.push(note);
         self.write_verdict()?;
         self.write_reports()

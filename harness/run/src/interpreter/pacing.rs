@@ -1,9 +1,10 @@
-//! Ends the faults early enough for the run to keep its budget.
+//! Ends the faults early enough for the run to keep its budget, and notices Ctrl-C.
 //!
 //! The checks after the last fault must not be cut short. So the run measures how long they will take, and
 //! reserves that time.
 
 use std::collections::BTreeSet;
+use std::sync::atomic::AtomicBool;
 use std::time::Duration;
 
 use rashomon_core::{FaultKind, Time};
@@ -20,8 +21,10 @@ const PREPARATION: u32 = 6;
 /// How often a run without trials estimates the time for its final checks.
 const ESTIMATE_INTERVAL: Duration = Duration::from_secs(1);
 
-#[derive(Debug, Default)]
-pub(super) struct Pacing {
+#[derive(Debug)]
+pub(super) struct Pacing<'a> {
+    /// Set by Ctrl-C.
+    pub(super) interrupted: &'a AtomicBool,
     budget: TimeBudget,
     /// The search with whose other runs this one shares the budget.
     search: Option<SearchRun>,
@@ -66,9 +69,27 @@ impl BusyTime {
     }
 }
 
-impl Pacing {
-    pub(super) fn new(budget: TimeBudget, search: Option<SearchRun>, first_start: Duration) -> Pacing {
-        Pacing { budget, search, first_start, ..Pacing::default() }
+impl<'a> Pacing<'a> {
+    pub(super) fn new(
+        budget: TimeBudget,
+        search: Option<SearchRun>,
+        first_start: Duration,
+        interrupted: &'a AtomicBool,
+    ) -> Pacing<'a> {
+        Pacing {
+            interrupted,
+            budget,
+            search,
+            first_start,
+            checks: Vec::new(),
+            reserved: Duration::ZERO,
+            next_estimate: Time::ZERO,
+            baseline: None,
+            overhead: Duration::ZERO,
+            requests: BusyTime::default(),
+            reads: BusyTime::default(),
+            is_out_of_time: false,
+        }
     }
 
     pub(super) fn has_deadline(&self) -> bool {
@@ -172,7 +193,7 @@ pub(super) enum Pace {
     EndTrials,
 }
 
-impl Pacing {
+impl Pacing<'_> {
     /// Records how long the recovery check after a trial has taken.
     pub(super) fn observe_check(&mut self, length: Duration) {
         self.checks.push(length);

@@ -36,6 +36,9 @@ pub(crate) struct Policy<'a> {
     pub(crate) throttles_final_reads: bool,
     /// Whether the run ends with a recovery check even if clients can send no requests in it.
     pub(crate) always_checks_at_end: bool,
+    /// Whether the steps at the end of a run share the timeout of the last recovery. A system in Rust is back
+    /// as soon as it is healed, and its timeout begins when it has settled.
+    pub(crate) has_one_deadline: bool,
     /// Whether the harness would notice the end of any node's process.
     pub(crate) observes_processes: bool,
     /// Names the setting for the recovery timeout, for the end of a message.
@@ -79,6 +82,7 @@ impl Policy<'_> {
             has_membership_commands: kind.is_black_box(),
             throttles_final_reads: kind.is_program(),
             always_checks_at_end: kind.is_program(),
+            has_one_deadline: kind.is_program(),
             observes_processes: !matches!(kind, SystemKind::Service)
                 && !system_file.is_some_and(ExternalProgram::has_hosts),
             timeout_key: if kind.is_program() { " (`recovery-timeout`)" } else { "" },

@@ -153,7 +153,9 @@ impl Exploration<'_> {
             let program = plan.system.kind.program();
             if is_invalid && has_overlapped && program.is_some_and(|program| program.images().is_empty()) {
                 let text = "several clusters ran at once; if they share files outside {dir}, use --jobs 1";
-                run.verdict.notes.push(Note::new(NoteKind::Overlap, text.to_owned()));
+                if let Err(error) = run.add_note(Note::new(NoteKind::Overlap, text.to_owned())) {
+                    return Some(Err(error.into()));
+                }
             }
         }
         Some(outcome)

@@ -18,8 +18,10 @@ pub(crate) fn harmful_flaws() -> Vec<Vec<Flaw>> {
         [seconds(22), seconds(24), seconds(27), Duration::MAX].map(Flaw::ReconnectsLate).to_vec(),
         [2, 4, 6, 8].map(|one_in| Flaw::BrokenPool { one_in }).to_vec(),
         [1010, 1100, 60_000].map(millis).map(Flaw::HangingRequests).to_vec(),
-        [50, 60, 75, 100].map(|percent| Flaw::FlappingHealth { percent }).to_vec(),
+        [25, 50, 75, 100].map(|percent| Flaw::FlappingHealth { percent }).to_vec(),
         [3, 11, 21, 22, 25].map(seconds).map(Flaw::LateExit).to_vec(),
+        [11, 15].map(seconds).map(Flaw::IdleExit).to_vec(),
+        [150, 250].map(Flaw::CrashesAtRequest).to_vec(),
     ];
     let without_size = [
         Flaw::LosesWrites,
@@ -36,13 +38,17 @@ pub(crate) fn harmful_flaws() -> Vec<Vec<Flaw>> {
     flaws
 }
 
+/// The flaws that make a program unhealthy without any fault.
+pub(crate) const UNHEALTHY_FLAWS: [Flaw; 3] =
+    [Flaw::AlwaysFailing { one_in: 5 }, Flaw::AlwaysFlapping, Flaw::FailsInBursts];
+
 /// For each flaw with a size, the sizes that can be harmless. Most are just within a limit.
 pub(crate) fn harmless_flaws() -> Vec<Vec<Flaw>> {
     vec![
         [12_000, 18_000, 19_500].map(millis).map(Flaw::ReconnectsLate).to_vec(),
         [100, 60, 50].map(|one_in| Flaw::BrokenPool { one_in }).to_vec(),
         [800, 990].map(millis).map(Flaw::HangingRequests).to_vec(),
-        [10, 20, 25].map(|percent| Flaw::FlappingHealth { percent }).to_vec(),
+        [1, 2].map(|percent| Flaw::FlappingHealth { percent }).to_vec(),
         [9, 18, 19, 20].map(seconds).map(Flaw::LateExit).to_vec(),
     ]
 }
@@ -70,8 +76,7 @@ pub(crate) fn scenario(flaw: Option<Flaw>) -> impl Strategy<Value = Scenario> {
 }
 
 /// Makes a program fast enough to answer all its clients at once within their timeout. A slower one has
-/// bursts of timeouts without any fault. If the baseline has none, two bursts can fail a recovery check, as
-/// `docs/reference/recovery.md` says.
+/// bursts of timeouts without any fault, and so more errors than its file allows.
 fn without_overload(traits: Traits, clients: u32) -> Traits {
     let available = REQUEST_TIMEOUT.saturating_sub(traits.latency + millis(25));
     // The harness reads the backlog as one more client.
@@ -83,9 +88,13 @@ fn fit(traits: Traits, flaw: Option<Flaw>) -> Traits {
     let stays_up = Traits { exits_without_database: false, ..traits };
     match flaw {
         Some(Flaw::ReconnectsLate(_) | Flaw::BrokenPool { .. } | Flaw::HangingRequests(_)) => stays_up,
-        Some(Flaw::FlappingHealth { .. }) => Traits { health_checks: true, ..stays_up },
+        Some(Flaw::FlappingHealth { .. } | Flaw::AlwaysFlapping) => {
+            Traits { health_checks: true, ..stays_up }
+        }
         // Two slow starts so long after a fault would be a failed recovery.
-        Some(Flaw::LateExit(_)) => Traits { slow_start: Duration::ZERO, ..traits },
+        Some(Flaw::LateExit(_) | Flaw::IdleExit(_)) => Traits { slow_start: Duration::ZERO, ..traits },
+        Some(Flaw::CrashesAtRequest(_)) => Traits { restart_policy: true, ..traits },
+        Some(Flaw::FailsInBursts) => Traits { sheds_load: Duration::ZERO, ..traits },
         _ => traits,
     }
 }
@@ -137,7 +146,12 @@ fn designs(flaw: Option<Flaw>) -> Vec<(Layout, Workload)> {
     let workloads: &[Workload] = match flaw {
         Some(Flaw::LockedKey) => &[Set, Register],
         Some(Flaw::LosesWrites | Flaw::DropsJob | Flaw::StaleReads) => &[Set, Records, Register],
-        Some(Flaw::HangingRequests(_)) => &[Set, Records, Register, HomePage],
+        Some(
+            Flaw::HangingRequests(_)
+            | Flaw::CrashesAtRequest(_)
+            | Flaw::AlwaysFailing { .. }
+            | Flaw::FailsInBursts,
+        ) => &[Set, Records, Register, HomePage],
         _ => &[Set, Set, Records, Records, Register, HomePage, TestsOnly],
     };
     let all = layouts.iter().flat_map(|layout| workloads.iter().map(|workload| (*layout, *workload)));
@@ -171,6 +185,7 @@ prop_compose! {
         job_time in delay(1..800 / (rate + 3)),
         jobs_per_worker in sometimes(2 * rate..8 * rate),
         breaker in delay(100..7000),
+        sheds_load in delay(100..4000),
         exits_without_database in sometimes(Just(true)),
         lease in delay(2000..10_000),
         has_short_timeouts in sometimes(Just(true)),
@@ -182,8 +197,8 @@ prop_compose! {
         let jobs_per_worker = jobs_per_worker * (1 + slow_start.as_secs());
         Traits {
             slow_start, cold_start, latency, service_time, error_percent, unanswered_request, refuses_cleanly,
-            lag, job_time, jobs_per_worker, breaker, exits_without_database, lease, has_short_timeouts,
-            restart_policy, health_checks, own_tests,
+            lag, job_time, jobs_per_worker, breaker, sheds_load, exits_without_database, lease,
+            has_short_timeouts, restart_policy, health_checks, own_tests,
         }
     }
 }
@@ -218,7 +233,7 @@ fn faults(layout: Layout, flaw: Option<Flaw>) -> impl Strategy<Value = String> {
     // Much is tolerated after a fault, so some wrong verdicts need a long run without any. It must also
     // outlast a cold start by far, or else a large share of its requests really fails.
     let calm = (40..90_u64).prop_map(|limit| format!("time-limit = '{limit}s'\nnemesis.kinds = []"));
-    let needs_fault = !matches!(flaw, None | Some(Flaw::DropsJob | Flaw::LateExit(_)));
+    let needs_fault = !matches!(flaw, None | Some(Flaw::DropsJob | Flaw::IdleExit(_)));
     let one_fault = (kinds.clone(), select(roles(layout)))
         .prop_map(|(kinds, (role, _))| script_text(&[step(1, 2, kinds[0], role)], 32));
     let needs_long_calm = matches!(flaw, Some(Flaw::LateExit(_)));

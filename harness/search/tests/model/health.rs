@@ -148,14 +148,15 @@ fn a_run_without_faults_must_end_as_well_as_it_began() {
 }
 
 #[test]
-fn errors_that_begin_while_the_baseline_waits_do_not_enter_it() {
+fn errors_that_grow_while_the_baseline_waits_are_not_valid() {
     for time_limit in [8, 15] {
         let plan = format!("time-limit = '{time_limit}s'\nrate = 100\nnemesis.kinds = []");
         run(Layout::Single, &plan, |request| {
             let count = request.earlier_replies;
             count.is_multiple_of(if count < 200 { 29 } else { 4 }).then_some(Answer::Error("out of memory"))
         })
-        .violates(Liveness, "slow-recovery");
+        .has_status(Status::Unknown)
+        .shows("out of memory");
     }
 }
 

@@ -31,6 +31,15 @@ fn a_recovery_must_end_within_its_timeout() {
 }
 
 #[test]
+fn the_same_timeout_applies_to_a_fault_that_is_active_at_the_time_limit() {
+    let traits = Traits { slow_start: seconds(14), ..Traits::default() };
+    let flaws = [millis(19_500), millis(21_500)].map(Flaw::ReconnectsLate);
+    let plan = "time-limit = '3s'\nnemesis.script = [{ at = '2s', do = { fault = 'kill', target = 'db' } }]";
+    let program = Program { traits, workload: Workload::Register, ..Program::default() };
+    assert_limit(program, plan, flaws, "unreadable");
+}
+
+#[test]
 fn settle_is_no_extra_time_for_requests() {
     intercept(&script_text(&[step(1, 1, "kill", "api")], 3), "settle = '30s'", |request| {
         (request.has_restarted && request.uptime < seconds(35)).then_some(Answer::Unavailable("recovering"))
@@ -63,10 +72,10 @@ fn a_request_may_hang_only_until_its_timeout() {
 }
 
 #[test]
-fn one_health_check_in_four_may_fail_but_not_two() {
+fn one_health_check_in_fifty_may_fail_but_not_one_in_four() {
     let program =
         Program { traits: Traits { health_checks: true, ..Traits::default() }, ..Program::default() };
-    let flaws = [25, 50].map(|percent| Flaw::FlappingHealth { percent });
+    let flaws = [2, 25].map(|percent| Flaw::FlappingHealth { percent });
     assert_limit(program, KILL_DB, flaws, "slow-recovery");
 }
 
@@ -78,7 +87,7 @@ fn idle_worker() -> Program {
 
 #[test]
 fn a_restart_policy_covers_the_first_ten_seconds_of_the_workload() {
-    let flaws = [seconds(9), millis(10_500)].map(Flaw::LateExit);
+    let flaws = [seconds(9), millis(10_500)].map(Flaw::IdleExit);
     assert_limit(idle_worker(), "time-limit = '12s'\nnemesis.kinds = []", flaws, "crash");
 }
 

@@ -29,6 +29,7 @@ mod limits;
 mod rules;
 mod budget;
 mod health;
+mod suspicions;
 mod backlog;
 mod trials;
 mod junit;

@@ -20,6 +20,9 @@ pub(crate) enum Truth {
     /// The flaw has happened, but it was soon repaired, its size is at the limit, or the clients may be
     /// unable to see it. Any verdict is right.
     Hidden,
+    /// The program has clearly more errors than its file allows, without any fault. The verdict must not be
+    /// valid.
+    Unhealthy,
     /// The flaw has lasted, and a client could see it. The verdict must be invalid.
     Evident,
 }
@@ -29,25 +32,10 @@ pub(crate) enum Truth {
 pub(crate) enum Visibility {
     /// Nothing in the test is sure to show the damage.
     Never,
-    /// At the end of a trial or of the run. The damage shows only in some answers, which may come after the
-    /// check between two timed faults.
-    InChecks,
     /// Only if the test goes on for long enough. A stall has done the damage, maybe after the last check.
     Eventually,
-    /// Unless a fault is active at the time limit. The damage ends by itself, and each step at the end of a
-    /// run has a timeout of its own.
-    BeforeEnd,
     /// Requests, health checks or `verify` show the damage whenever they run.
     Always,
-}
-
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-enum Phase {
-    #[default]
-    Calm,
-    Fault,
-    /// The time limit has come during a fault.
-    EndAfterFault,
 }
 
 /// Follows all clusters of a scenario.
@@ -64,7 +52,6 @@ pub(crate) struct Oracle {
     pub(crate) injections: usize,
     /// Whether a fault has begun while another was active, or while a node was not ready.
     pub(crate) has_overlap: bool,
-    phase: Phase,
 }
 
 impl Oracle {
@@ -82,8 +69,7 @@ impl Oracle {
     /// Records damage that ends with the process of this node.
     pub(crate) fn record_broken_process(&mut self, node: NodeId, visibility: Visibility) {
         self.record_damage(false);
-        let is_too_late = visibility == Visibility::BeforeEnd && self.phase == Phase::EndAfterFault;
-        if visibility != Visibility::Never && !is_too_late {
+        if visibility != Visibility::Never {
             self.broken.entry(node).or_insert((visibility, Duration::ZERO));
         }
     }
@@ -99,27 +85,16 @@ impl Oracle {
     }
 
     pub(crate) fn pass_time(&mut self, time: Duration, has_fault: bool) {
-        if self.phase != Phase::EndAfterFault {
-            self.phase = if has_fault { Phase::Fault } else { Phase::Calm };
-        }
-        for (visibility, calm) in self.broken.values_mut() {
+        for (_, calm) in self.broken.values_mut() {
             *calm = if has_fault { Duration::ZERO } else { *calm + time };
-            if *calm >= LASTING && *visibility != Visibility::InChecks {
+            if *calm >= LASTING {
                 self.truth = Truth::Evident;
             }
         }
     }
 
-    pub(crate) fn record_time_limit(&mut self) {
-        if self.phase == Phase::Fault {
-            self.phase = Phase::EndAfterFault;
-            self.broken.retain(|_, (visibility, _)| *visibility != Visibility::BeforeEnd);
-        }
-    }
-
     /// Records that a trial or a cluster has ended. Damage that is still there is lasting.
     pub(crate) fn record_end_of_test(&mut self) {
-        self.phase = Phase::Calm;
         let broken = std::mem::take(&mut self.broken);
         if broken.values().any(|(visibility, _)| *visibility != Visibility::Eventually) {
             self.truth = Truth::Evident;

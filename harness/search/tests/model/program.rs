@@ -90,6 +90,8 @@ pub(crate) struct Traits {
     pub(crate) jobs_per_worker: u64,
     /// A circuit breaker stays open for this long after a call to the database has failed.
     pub(crate) breaker: Duration,
+    /// An `api` refuses all requests for this long once it has got a burst of them.
+    pub(crate) sheds_load: Duration,
     /// A process exits when a call to the database fails, and is restarted.
     pub(crate) exits_without_database: bool,
     /// An `api` exits if the machine has stood still for longer than its lease.
@@ -132,9 +134,19 @@ pub(crate) enum Flaw {
     CrashesAtRestart,
     /// After a crash, the store never gets ready.
     HangsAtRestart,
-    /// The last node exits this long after the start of the workload or the end of the latest fault. Its next
-    /// process exits too, during its start.
+    /// The last node exits this long after the end of the latest fault. Its next process exits too, during its
+    /// start.
     LateExit(Duration),
+    /// The same, but also this long after the start of the workload.
+    IdleExit(Duration),
+    /// Each process of the last `api` node exits at its request with this number.
+    CrashesAtRequest(u32),
+    /// One in so many requests fails, from the start.
+    AlwaysFailing { one_in: u32 },
+    /// Every second health check of an `api` fails, from the start.
+    AlwaysFlapping,
+    /// An `api` answers with an error of its own when it gets a burst of requests.
+    FailsInBursts,
     /// After its clock was set back, all requests to an `api` fail.
     NeedsMonotonicClock,
     /// The worker drops one early job, without any fault.
@@ -157,6 +169,11 @@ impl Program {
 
     pub(crate) fn has_restart_policy(&self) -> bool {
         self.traits.restart_policy || self.traits.exits_without_database || self.traits.jobs_per_worker > 0
+    }
+
+    /// The percentage of errors that the system file allows. A user leaves some room above the usual share.
+    pub(crate) fn expected_errors(&self) -> u32 {
+        self.traits.error_percent + 2
     }
 
     pub(crate) fn has_errors_without_fault(&self) -> bool {

@@ -14,9 +14,6 @@ use crate::system_file::{RECOVERY_TIMEOUT, REQUEST_TIMEOUT, settle};
 const PRECISION: Duration = millis(500);
 /// How long the system counts as starting, after the workload has begun.
 const FIRST_START: Duration = seconds(10);
-/// A baseline that is clean by luck more rarely than this is evidence. The documented 0.1% is for a check
-/// with endless samples.
-const LUCK: f64 = 1e-5;
 
 fn side(is_good: bool, is_bad: bool) -> Truth {
     match (is_good, is_bad) {
@@ -34,11 +31,11 @@ pub(crate) fn outage(program: &Program, length: Duration, interval: Duration) ->
     side(length.saturating_add(PRECISION) <= RECOVERY_TIMEOUT, length >= sampled)
 }
 
-/// One in so many requests fails, after a `baseline` of this many. Two percent are allowed, and an eighth is
-/// the smallest share that the book promises to find.
-pub(crate) fn errors(program: &Program, one_in: u32, baseline: u32) -> Truth {
-    let rarest = if program.has_errors_without_fault() { 2 } else { 8 };
-    side(one_in >= 50, one_in <= rarest && is_beyond_luck(1.0 / f64::from(one_in), baseline))
+/// One in so many requests fails, beside the program's usual errors. A node gets one in each `interval`. Two
+/// percent are allowed, and a slow system shows only a larger share within its timeout.
+pub(crate) fn errors(program: &Program, one_in: u32, interval: Duration) -> Truth {
+    let rarest = if program.has_errors_without_fault() || interval > millis(100) { 2 } else { 8 };
+    side(one_in >= 50, one_in <= rarest)
 }
 
 /// Half of the requests hang for this long. A slow answer is no error.
@@ -46,14 +43,10 @@ pub(crate) fn latency(length: Duration) -> Truth {
     side(length < REQUEST_TIMEOUT, length > REQUEST_TIMEOUT)
 }
 
-/// This percentage of the health checks fails, after a `baseline` of this many. One in four is allowed, and
-/// four checks cannot tell that from anything below two in four.
-pub(crate) fn failed_health_checks(percent: u32, baseline: u32) -> Truth {
-    side(percent <= 25, percent >= 50 && is_beyond_luck(f64::from(percent) / 100.0, baseline))
-}
-
-fn is_beyond_luck(share: f64, baseline: u32) -> bool {
-    (1.0 - share).powf(baseline.into()) < LUCK
+/// This percentage of the health checks fails. Two percent are allowed, and a check with only a few results can
+/// pass between two failures.
+pub(crate) fn failed_health_checks(percent: u32) -> Truth {
+    side(percent <= 2, percent >= 25)
 }
 
 /// What came before an exit that no fault has asked for.

@@ -34,6 +34,7 @@ pub(crate) fn check(scenario: &Scenario, outcome: &Outcome) -> Result<(), TestCa
                         || has_unlucky_cas(outcome))
         }
         Truth::Hidden => true,
+        Truth::Unhealthy => outcome.status != Status::Valid,
         Truth::Evident => {
             outcome.status == Status::Invalid || scenario.budget.is_some() && lacks_control_run(outcome)
         }
@@ -184,6 +185,13 @@ fn a_correct_program_is_valid() {
 fn a_lasting_flaw_that_a_client_could_see_is_invalid() {
     for sizes in draw::harmful_flaws() {
         check_scenarios(draw::scenario, &sizes, is_evident, 4);
+    }
+}
+
+#[test]
+fn a_program_with_too_many_errors_of_its_own_is_not_valid() {
+    for flaw in draw::UNHEALTHY_FLAWS {
+        check_scenarios(draw::scenario, &[flaw], |outcome| outcome.oracle.truth == Truth::Unhealthy, 4);
     }
 }
 

@@ -2,7 +2,6 @@
 
 use std::time::Duration;
 
-use rashomon_core::Cause;
 use rashomon_results::Status;
 
 use crate::disturbance::Disturbance;
@@ -103,7 +102,7 @@ fn a_few_errors_of_a_late_start_do_not_hide_a_broken_node() {
 }
 
 #[test]
-fn a_locked_key_is_found_although_its_errors_are_too_rare_to_decide() {
+fn a_locked_key_is_found_although_its_errors_are_rare() {
     let traits = Traits {
         slow_start: seconds(6),
         service_time: Duration::from_nanos(139_285_714),
@@ -115,8 +114,7 @@ fn a_locked_key_is_found_although_its_errors_are_too_rare_to_decide() {
     let program = Program { layout: Layout::Tiers, workload: Workload::Register, traits, flaw };
     let script = script_text(&[step(2, 2, "kill", "db"), step(22, 2, "kill", "api")], 27);
     let plan = format!("seed = 93\nrate = 3\nconcurrency = 7\nmixes.recorded = []\n{script}");
-    let outcome = Scenario::new(program, &plan).run().assert_invalid("slow-recovery");
-    assert!(outcome.verdict().problems.iter().any(|problem| problem.cause == Cause::Inconclusive));
+    Scenario::new(program, &plan).run().assert_invalid("slow-recovery");
 }
 
 #[test]
@@ -233,7 +231,9 @@ fn a_replica_gets_its_time_to_catch_up_after_each_relapse_of_a_health_check() {
         ..Program::with_flaw(Flaw::FlappingHealth { percent: 20 })
     };
     let plan = "seed = 909\nrate = 3\nconcurrency = 9\nnemesis = { kinds = ['kill'], adaptive = true }";
-    Scenario::new(program, plan).run().assert_valid();
+    Scenario { system_file: "expected-errors = '25%'", ..Scenario::new(program, plan) }
+        .run()
+        .has_status(Status::Valid);
 }
 
 #[test]

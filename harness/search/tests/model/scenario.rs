@@ -8,7 +8,7 @@ use std::time::Duration;
 use rashomon_core::{DiskKind, FabricKind, Time};
 use rashomon_plan::{Environment, Faults, Plan, PlanFile};
 use rashomon_results::{RunInfo, Shard, Status};
-use rashomon_run::progress::{Event, Observer, Phase};
+use rashomon_run::progress::{Event, Observer};
 use rashomon_run::{
     Experience, FinishedRun, Host, LOCAL_MACHINE, RunError, SearchRun, Settings, TimeBudget, VirtualHost,
 };
@@ -152,15 +152,13 @@ impl PlanRunner for Runner<'_> {
     fn log(&self, _plan: &Plan, _text: &str) {}
 }
 
-/// Reports the time limit and the end of each trial to the oracle, but not their results.
+/// Reports the end of each trial to the oracle, but not its result.
 struct OracleObserver<'a>(&'a ModelHost);
 
 impl Observer for OracleObserver<'_> {
     fn event(&mut self, event: &Event<'_>) {
-        match event {
-            Event::Trial(_) => self.0.oracle.lock().unwrap().record_end_of_test(),
-            Event::Phase(Phase::Draining) => self.0.oracle.lock().unwrap().record_time_limit(),
-            _ => {}
+        if let Event::Trial(_) = event {
+            self.0.oracle.lock().unwrap().record_end_of_test();
         }
     }
 }

@@ -19,6 +19,9 @@ pub(crate) fn text(program: &Program) -> String {
     if program.layout.is_asynchronous() {
         lines.push(format!("settle = '{}ms'", settle(program).as_millis()));
     }
+    if program.traits.error_percent > 0 {
+        lines.push(format!("expected-errors = '{}%'", program.expected_errors()));
+    }
     if program.has_restart_policy() {
         lines.push("restart = 'always'".to_owned());
     }

@@ -120,7 +120,7 @@ fn ctrl_c_does_not_turn_the_lag_of_a_replica_into_a_loss() {
 }
 
 #[test]
-fn timeouts_in_the_baseline_do_not_allow_later_refusals() {
+fn timeouts_in_the_baseline_do_not_make_later_refusals_valid() {
     /// Every third write times out before the restart, and is refused after it.
     fn degrades(request: &Request<'_>) -> Option<Answer> {
         let is_hit = request.body.get("element")?.as_u64()? % 3 == 0;
@@ -128,7 +128,7 @@ fn timeouts_in_the_baseline_do_not_allow_later_refusals() {
     }
     let program = Program { layout: Layout::Single, ..Program::default() };
     let outcome = Scenario { interceptor: Some(degrades), ..Scenario::new(program, KILL) }.run();
-    outcome.has_status(Status::Invalid).shows("requests were aborted");
+    outcome.has_status(Status::Unknown).shows("timed out");
 }
 
 #[test]

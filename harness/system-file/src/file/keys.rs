@@ -34,7 +34,7 @@ keys! {
             link "isolation level" => "isolation.md";
         "settle": Text, "how long the nodes need to converge once all faults are healed, such as `\"5s\"`. \
             The final reads wait this long, in addition to the wait for queued work [0s]",
-            link "queued work" => "recovery.md#backlogs";
+            link "queued work" => "recovery.md#missing-data";
         "tcp-retries": Number, "how often TCP repeats a packet before it gives up: the sysctl \
             `net.ipv4.tcp_retries2` of each node, on the `tun` network [15]",
             link "before it gives up" => "network.md#hangs";
@@ -42,6 +42,9 @@ keys! {
             from a fault [the largest of 90s, the `timeout` of any role, and twice the duration of the first \
             start]",
             link "recover" => "recovery.md";
+        "expected-errors": Text, "the share of requests and health checks that a healthy system may fail, up \
+            to `\"90%\"` [2%]",
+            link "may fail" => "recovery.md#errors";
         "path": TEXTS, "folders to search for programs before `PATH`. A `*` in a path stands for the folder \
             with the highest version number";
         "base": Text, "another system file or a built-in program, whose keys this file inherits. In a \
@@ -148,7 +151,8 @@ keys! {
             restarts it after a signal or a status other than 0, and `\"always\"` after any exit. SIGSEGV, \
             SIGILL, SIGFPE and exits that no fault explains still count as crashes [the file's `restart`]",
             link "exits that no fault explains" => "verdicts.md#restart-policies";
-        "fatal-log": Text, "a regular expression. A line of output that matches it is a violation";
+        "fatal-log": Text, "a regular expression. A line of output that matches it is a violation. So is the report \
+            of a race detector or a sanitizer, with the same anomaly `fatal-log`";
         "events": Entries(&Text), "regular expressions by name. A line of output that matches is an event, \
             with the named groups as its fields",
             link "event" => "events.md";

@@ -18,6 +18,7 @@ use std::time::Duration;
 
 use rashomon_adapters::fields::{Field, ProgramError, Table};
 use rashomon_adapters::{CLIENT, ClientProtocol, ValueSize};
+use rashomon_core::recovery::Share;
 use rashomon_core::unknown;
 
 use super::definition::{Durable, PlanDefault, Program, WorkloadRequests};
@@ -130,6 +131,7 @@ fn parse_variant(
         settle: settle.unwrap_or_default(),
         tcp_retries: file.read("tcp-retries", |field| field.number(1..256))?,
         recovery_timeout: file.read("recovery-timeout", Field::duration)?,
+        expected_errors: file.read("expected-errors", expected_errors)?,
         start_timeout: roles.iter().map(|role| role.timeout).max().unwrap_or_default(),
         timeout,
         defaults: file.entries("defaults")?.iter().map(default).collect::<Result<_, _>>()?,
@@ -167,6 +169,14 @@ fn durable(field: &Field) -> Result<Durable, ProgramError> {
             Ok(Durable::ProcessCrash(field.error("")))
         }
         Err(_) => Err(field.error("it must be true, false or \"process-crash\"")),
+    }
+}
+
+fn expected_errors(field: &Field) -> Result<Share, ProgramError> {
+    match field.text()?.parse() {
+        Ok(share) if share <= Share::percent(90) => Ok(share),
+        Ok(_) => Err(field.error("it must be at most 90%, or else a test could not notice an outage")),
+        Err(reason) => Err(field.error(reason)),
     }
 }
 

@@ -30,7 +30,7 @@ use rashomon_results::measurement::Recovery;
 use rashomon_results::{EntryInfo, Note, NoteKind, RunFinding, RunVerdict, Status, headline};
 use regex_lite::Regex;
 
-use super::judge::of_other_run;
+use super::control::of_other_run;
 use super::{CONTROL_RUN, InjectedFault, MAX_MATCHED};
 use crate::MAX_KEPT;
 use occurrence::Occurrence;

@@ -74,7 +74,7 @@ impl Triage<'_> {
             own.map_or(vec![line], std::mem::take)
         };
         let anomalies = lines.into_iter().map(|(node, at, line)| Anomaly {
-            because: format!("nodes/{node}/stderr.log matches `fatal-log`"),
+            because: format!("nodes/{node}/stderr.log has a fatal line"),
             evidence: excerpt(line),
             details: Map::from_iter([("time".into(), at.0.into()), ("node".into(), node.to_string().into())]),
             ..of_nodes[0].clone()

@@ -31,8 +31,13 @@ impl Attempts {
         }
     }
 
-    /// Counts the attempts. Leaves out the refusals of a node that never executes an operation which other
-    /// nodes do, as followers refuse writes.
+    /// Whether some nodes execute this operation, and others never do, as followers refuse writes.
+    pub fn has_followers(&self, operation: &str) -> bool {
+        let nodes = || self.by_operation.get(operation).into_iter().flat_map(BTreeMap::values);
+        nodes().any(|node| has_worked(node.all)) && !nodes().all(|node| has_worked(node.all))
+    }
+
+    /// Counts the attempts, without the refusals of such followers.
     pub fn tally(&self) -> Tally {
         let mut sum = Tally::default();
         for by_node in self.by_operation.values() {

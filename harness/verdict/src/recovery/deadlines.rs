@@ -10,7 +10,14 @@ use crate::thresholds::{LONGEST_WAIT_TIMEOUTS, MAX_TIMEOUTS, SAMPLING_TIME, TIME
 /// The usual limits for this recovery timeout, and for work that may need `settle` to become visible.
 pub fn limits(timeout: Duration, settle: Duration) -> Limits {
     let min_failure = timeout / TIMEOUT_DIVISOR;
-    Limits { timeout, settle, min_failure, window: WINDOW, sampling_time: SAMPLING_TIME }
+    Limits {
+        timeout,
+        settle,
+        min_failure,
+        expected_errors: None,
+        window: WINDOW,
+        sampling_time: SAMPLING_TIME,
+    }
 }
 
 /// Whether an outage that still lasts at this time has lasted too long.

@@ -43,7 +43,7 @@ pub(super) fn symptom(
     let baseline = timeline.series(signal).map(|series| series.baseline).unwrap_or_default();
     let compared = |what: &str| {
         format!(
-            "{} of {} {what} in {seconds}, and {} of {} in the baseline",
+            "{} of {} {what} in {seconds}, and {} of {} before the first fault",
             results.errors, results.total, baseline.errors, baseline.total
         )
     };
@@ -64,7 +64,6 @@ pub(super) fn symptom(
             "for {seconds} (`settle` plus `recovery-timeout`), {} of {} reads lacked a write that the same node had shown before",
             results.errors, results.total
         ),
-        Signal::Errors(kind) => compared(&format!("requests {}", kind.describe())),
         _ if results.errors < results.total => match signal {
             Signal::Verify => compared("runs of `verify` failed"),
             Signal::Health(node) => compared(&format!("health checks of {node} failed")),
@@ -75,7 +74,7 @@ pub(super) fn symptom(
         Signal::Operation(name) => format!("no `{name}` succeeded for {seconds}"),
         Signal::OperationAt(name, node) => format!("{node} executed no `{name}` for {seconds}"),
         Signal::InterruptedKeys => {
-            format!("a fault interrupted a write, and its key accepted no write for {seconds}")
+            format!("a write failed during or after a fault, and its key accepted no write for {seconds}")
         }
         Signal::Writes => format!("no write succeeded for {seconds}"),
         Signal::Requests | Signal::FinalReads(_) | Signal::Scenario => {

@@ -1,18 +1,23 @@
-//! The recovery rule that errors must be no more frequent than before the first fault.
+//! The recovery rule that errors must be no more frequent than [expected](Expectation).
 //!
 //! The error rate is measured in a *window*: the later half of the samples since the service came back. The
 //! window grows while errors go on, so a system that stays broken cannot pass with a few lucky successes. It
 //! reaches back at most [`min_failure`](super::Limits::min_failure), so old successes do not hide new
 //! failures.
 
+use std::time::Duration;
+
 use rashomon_core::Time;
 
 use super::restarts::Restarts;
 use super::{
-    Outage, Sample, SampleResult, Series, Signal, State, Tally, Timeline, allowed_share, is_overdue,
+    Expectation, Outage, Sample, SampleResult, Series, Signal, State, Tally, Timeline, as_before, is_overdue,
     new_outage,
 };
-use crate::thresholds::{CHANCE, HEALTH_WINDOW, SLOW_DIVISOR, VERIFY_WINDOW};
+use crate::thresholds::{CLEAN_WINDOW, MIN_CHECKS, SHORT_WINDOW};
+
+/// A check without errors takes more than the [`CLEAN_WINDOW`] only if that fits into this time.
+const QUICK_CHECK: Duration = Duration::from_secs(1);
 
 /// The time during which the window has had too many errors.
 struct BadPeriod {
@@ -25,19 +30,15 @@ struct BadPeriod {
 }
 
 pub(super) fn judge(timeline: &Timeline, series: &Series) -> State {
-    let start = if series.signal.is_of_all_requests() { service_start(timeline) } else { timeline.healed };
+    let start = if series.signal == Signal::Requests { service_start(timeline) } else { timeline.healed };
     let samples: Vec<&Sample> = (series.samples.iter())
         .filter(|sample| sample.start >= start)
         .skip_while(|sample| sample.result != SampleResult::Ok)
         .collect();
     let Some(first) = samples.first() else { return State::Open(new_outage(series, timeline.healed)) };
-    let size = window_size(timeline, series);
-    let mut allowed = allowed_share(series.baseline);
-    if let Signal::Health(_) = series.signal {
-        // Supervisors tolerate single failures, and the baseline has too few checks to show how rare those
-        // are.
-        allowed = allowed.max(1.0 / HEALTH_WINDOW as f64);
-    }
+    let size = window_size(timeline, series, &samples);
+    let expected = Expectation::of(timeline.limits.expected_errors);
+    let as_before = as_before(timeline, series);
 
     let stalls = &timeline.stalls;
     let restarts = Restarts::of(timeline);
@@ -47,7 +48,7 @@ pub(super) fn judge(timeline: &Timeline, series: &Series) -> State {
     for (position, sample) in samples.iter().enumerate() {
         let horizon = stalls.to_wall(stalls.to_active(sample.end) - timeline.limits.min_failure);
         window.advance(&samples[..=position], size, horizon);
-        if window.results.share() <= allowed {
+        if window.results.share() <= expected.limit() {
             bad = None;
             continue;
         }
@@ -62,10 +63,10 @@ pub(super) fn judge(timeline: &Timeline, series: &Series) -> State {
         }
         period.evidence.add(sample.result, sample.count);
         let results = period.evidence;
-        let excess = results.errors as f64 - allowed * results.total as f64;
+        let excess = results.errors as f64 - as_before.limit() * results.total as f64;
         // A bad period could have begun anywhere, so a short one among many samples had many chances.
         let chances = window.seen as f64 / results.total as f64;
-        if excess > period.peak_excess && differs_beyond_chance(series.baseline, results, chances) {
+        if excess > period.peak_excess && as_before.is_exceeded_by(results, chances) {
             if is_overdue(timeline, &period.outage, sample.start) {
                 return State::Missed(period.outage.clone());
             }
@@ -73,12 +74,20 @@ pub(super) fn judge(timeline: &Timeline, series: &Series) -> State {
         }
         period.peak_excess = period.peak_excess.max(excess);
     }
-    match bad {
-        Some(period) => State::Open(period.outage),
-        None if has_enough_samples(timeline, series, first.start, window.seen) => {
-            State::Working(working_since)
-        }
-        None => State::Open(new_outage(series, first.start)),
+    if let Some(period) = bad {
+        return State::Open(period.outage);
+    }
+    // Earlier successes may outweigh an error in the window.
+    let mut results = window.results;
+    let is_met = expected.is_met_by(results, size)
+        || samples[..window.oldest].iter().rev().any(|sample| {
+            results.add(sample.result, sample.count);
+            expected.is_met_by(results, size)
+        });
+    if is_met || is_out_of_requests(timeline, series, first.start, size.saturating_sub(window.seen)) {
+        State::Working(working_since)
+    } else {
+        State::Open(Outage { results, ..new_outage(series, first.start) })
     }
 }
 
@@ -97,27 +106,41 @@ pub(super) fn service_start(timeline: &Timeline) -> Time {
         .fold(timeline.healed, Time::max)
 }
 
-/// The minimum number of results over which the error rate of this signal is measured.
-fn window_size(timeline: &Timeline, series: &Series) -> u64 {
-    let has_error = series.samples.iter().any(|sample| sample.result.is_error());
+/// The number of successes in a row with which this signal passes. `samples` are those since its first
+/// success. If they come slowly, as many are enough as came in the sampling time.
+fn window_size(timeline: &Timeline, series: &Series, samples: &[&Sample]) -> u64 {
+    let has_failed = series.samples.iter().any(|sample| sample.result.is_error());
+    let has_relapsed = samples.iter().any(|sample| sample.result.is_error());
+    let (least, most) = match series.signal {
+        Signal::Health(_) if has_relapsed || series.baseline.errors > 0 => (SHORT_WINDOW, SHORT_WINDOW),
+        Signal::Health(_) if has_failed => (MIN_CHECKS, MIN_CHECKS),
+        Signal::Verify if has_failed => (MIN_CHECKS, SHORT_WINDOW),
+        Signal::Verify | Signal::Health(_) => (1, 1),
+        _ => {
+            let most = Expectation::of(timeline.limits.expected_errors).window().min(timeline.limits.window);
+            (most.min(SHORT_WINDOW), most)
+        }
+    };
+    // The number of samples that have come in this time, if it is over.
+    let came_within = |time| {
+        let end = timeline.stalls.after(samples[0].start, time);
+        let in_time = samples.iter().take_while(|sample| sample.start <= end);
+        if timeline.until < end { u64::MAX } else { in_time.map(|sample| u64::from(sample.count)).sum() }
+    };
+    let size = came_within(timeline.limits.sampling_time).clamp(least, most);
     match series.signal {
-        Signal::Verify if has_error => VERIFY_WINDOW,
-        Signal::Health(_) if has_error => HEALTH_WINDOW,
-        Signal::Verify | Signal::Health(_) => 1,
-        _ => timeline.limits.window,
+        // While errors go on, each new sample is another chance to pass by luck.
+        Signal::Requests if has_relapsed => size * 2,
+        _ => size.min(came_within(QUICK_CHECK).max(CLEAN_WINDOW)),
     }
 }
 
-/// Whether `count` results, collected since the time `first`, are enough to estimate the error rate.
-fn has_enough_samples(timeline: &Timeline, series: &Series, first: Time, count: u64) -> bool {
-    let size = window_size(timeline, series);
-    let elapsed = timeline.active(first, timeline.until);
-    let is_slow = elapsed >= timeline.limits.sampling_time;
-    // A workload may send too few requests to ever fill the window. Health checks and `verify` need no such
-    // exception, since they can be repeated.
-    let is_out_of_requests = series.signal.is_of_all_requests()
-        && (timeline.is_closed || is_slow && elapsed >= timeline.limits.timeout);
-    count >= size || is_slow && count * SLOW_DIVISOR >= size || is_out_of_requests
+/// Whether the workload will send no more requests, or too few to ever fill the window, which lacks
+/// `missing` results since the time `first`. Health checks and `verify` can be repeated instead.
+fn is_out_of_requests(timeline: &Timeline, series: &Series, first: Time, missing: u64) -> bool {
+    let waited = timeline.active(first, timeline.until);
+    let has_waited = waited >= timeline.limits.timeout.max(timeline.limits.sampling_time);
+    series.signal == Signal::Requests && (timeline.is_closed || missing > 0 && has_waited)
 }
 
 /// The most recent samples, over which the error rate is measured.
@@ -150,22 +173,4 @@ impl Window {
             }
         }
     }
-}
-
-/// Whether the error rates before and after the fault differ by more than chance, according to a
-/// likelihood-ratio test. This is needed because a program that always fails 3% of its requests may happen to
-/// have no errors before the fault. `chances` is the number of comparisons among which this one was picked.
-pub(super) fn differs_beyond_chance(before: Tally, after: Tally, chances: f64) -> bool {
-    let together = Tally {
-        total: before.total.saturating_add(after.total),
-        errors: before.errors.saturating_add(after.errors),
-    };
-    log_likelihood(together) - log_likelihood(before) - log_likelihood(after) < (CHANCE / chances).ln()
-}
-
-/// The logarithm of the probability of these results, at their own error rate.
-fn log_likelihood(results: Tally) -> f64 {
-    let counts = [results.errors, results.total.saturating_sub(results.errors)];
-    let term = |count: u64| count as f64 * (count as f64 / results.total as f64).ln();
-    counts.into_iter().filter(|count| *count > 0).map(term).sum()
 }

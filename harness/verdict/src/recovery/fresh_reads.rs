@@ -2,7 +2,7 @@
 //! replica that only lags catches up with them. One that has stopped following never does.
 
 use super::{Series, State, Timeline, new_outage};
-use crate::thresholds::{SLOW_DIVISOR, WINDOW};
+use crate::thresholds::{CLEAN_WINDOW, SHORT_WINDOW};
 
 pub(super) fn judge(timeline: &Timeline, series: &Series) -> State {
     let Some(first) = series.samples.first() else { return State::Working(timeline.healed) };
@@ -25,7 +25,7 @@ pub(super) fn judge(timeline: &Timeline, series: &Series) -> State {
     }
     let has_lasted = timeline.active(last_stale.unwrap_or(first.start), fresh_until) >= limits.sampling_time;
     // Each stale answer requires another window of fresh ones, so that a system does not pass by luck.
-    if fresh / WINDOW > outage.results.errors || has_lasted && fresh * SLOW_DIVISOR >= WINDOW {
+    if fresh / CLEAN_WINDOW > outage.results.errors || has_lasted && fresh >= SHORT_WINDOW {
         State::Working(last_stale.unwrap_or(timeline.healed))
     } else {
         State::Open(outage)

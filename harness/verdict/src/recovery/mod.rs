@@ -1,12 +1,11 @@
-//! Decides whether a system has recovered from a fault, which means that it works as well as before the first
-//! fault.
+//! Decides whether a system has recovered from a fault, which means that it is healthy again.
 //!
 //! A run samples several *signals*, such as the results of requests and of health checks, into a
 //! [`Timeline`]. [`judge`] is a pure function of that timeline. The run calls it between trials, at its end,
 //! and for every recovery time that it reports. The rules are:
 //!
 //! - Each signal works again, and keeps working (`streaks`).
-//! - Errors of requests, of health checks and of `verify` are no more frequent than before (`error_share`).
+//! - Errors of requests, of health checks and of `verify` are no more frequent than expected (`error_share`).
 //! - Acknowledged work becomes visible (`backlog`).
 //! - Answers no longer lack old writes (`fresh_reads`).
 //!
@@ -14,7 +13,8 @@
 //! [`min_failure`](Limits::min_failure). Only samples are evidence, so an idle system never misses one.
 //! `deadlines` has these times, which leave out the stalls of the machine.
 //!
-//! `baseline`, `signals` and `attempts` decide what must work, from the results before the first fault.
+//! `expectation` says how many errors are healthy. `signals` and `attempts` decide what must work, from the
+//! results before the first fault.
 //! `outcome` decides what a failed recovery means for the verdict.
 //!
 //! ```
@@ -30,7 +30,7 @@
 //! assert_eq!(judge(&timeline), Judgement::At(time(60)));
 //! ```
 
-mod baseline;
+mod expectation;
 mod signals;
 mod attempts;
 mod deadlines;
@@ -46,18 +46,17 @@ mod description;
 mod tests;
 
 pub use attempts::Attempts;
-pub use baseline::{has_start_errors, has_too_many_errors, is_suspicious};
 pub use deadlines::{Progress, backlog_progress, limits};
 use deadlines::{has_waited_enough, is_overdue};
+pub use expectation::Expectation;
+pub(crate) use expectation::advice;
 pub(crate) use outcome::apply;
 pub use outcome::{BacklogFacts, Circumstances, Evidence, Outcome, RecoveryFacts, TESTS_CHECK};
 use rashomon_core::Time;
 pub use rashomon_core::recovery::{
-    Doubt, Judgement, Limits, Outage, Sample, SampleResult, Series, Signal, Tally, Timeline,
+    Doubt, Judgement, Limits, Outage, Sample, SampleResult, Series, Share, Signal, Tally, Timeline,
 };
 pub use signals::{SignalBaseline, has_worked};
-
-use crate::thresholds::{ERROR_FACTOR, ERROR_MARGIN};
 
 /// The result of one recovery rule for one signal, such as the requests or a health check.
 enum State {
@@ -104,7 +103,6 @@ fn apply_rules(timeline: &Timeline) -> Judgement {
             Signal::Requests | Signal::Health(_) | Signal::Verify => {
                 vec![error_share::judge(timeline, series), streaks::judge(timeline, series)]
             }
-            Signal::Errors(_) => vec![error_share::judge(timeline, series)],
             Signal::FreshReads => vec![fresh_reads::judge(timeline, series)],
             _ => vec![streaks::judge(timeline, series)],
         };
@@ -125,11 +123,10 @@ fn apply_rules(timeline: &Timeline) -> Judgement {
     }
 }
 
-/// The highest error rate that still counts as recovered, given the results before the first fault
-/// (`baseline`).
-fn allowed_share(baseline: Tally) -> f64 {
-    // Even if most requests failed before the fault, half of the successes must remain.
-    (baseline.share() * ERROR_FACTOR + ERROR_MARGIN).min(baseline.share().midpoint(1.0))
+/// The share of errors from which a signal has got worse since the first fault. A short baseline may have had
+/// more errors than expected, without showing that clearly.
+fn as_before(timeline: &Timeline, series: &Series) -> Expectation {
+    Expectation::of(timeline.limits.expected_errors).allowing(series.baseline)
 }
 
 fn new_outage(series: &Series, since: Time) -> Outage {

@@ -127,7 +127,11 @@ impl RecoveryFacts {
                     timeline.active(timeline.awaited.unwrap_or(outage.since), timeline.until).as_secs();
                 Outcome::Inconclusive(Incident::BacklogTimedOut { writes, seconds })
             }
-            (Some(Doubt::Undecided), _) => Outcome::Inconclusive(Incident::TooFewSamples { symptom }),
+            (Some(Doubt::Undecided), signal) => {
+                let may_be_expected = matches!(signal, Signal::Requests | Signal::Health(_));
+                let errors = Some(outage.results).filter(|results| may_be_expected && results.errors > 0);
+                Outcome::Inconclusive(Incident::TooFewSamples { symptom, errors })
+            }
             (None, Signal::Verify) if *is_verify_skipped => Outcome::Inconclusive(Incident::VerifySkipped),
             (None, signal) => {
                 Outcome::Missed(Box::new(description::missed(timeline, signal, symptom, circumstances)))
@@ -173,16 +177,18 @@ impl Observation {
     }
 }
 
-/// Replaces the failed recoveries and the exempt observations of a record by their outcomes.
-pub(crate) fn apply(record: &mut Record, guarantees: Guarantees) {
-    let mut outcomes: Vec<(Time, Outcome)> = std::mem::take(&mut record.failed_recoveries)
-        .iter()
-        .map(|facts| (facts.timeline.until, facts.outcome(facts.is_starved(guarantees, &*record))))
+/// The observations and the incidents of a run, with the outcomes of its failed recoveries and of its exempt
+/// observations in their place.
+pub(crate) fn apply(record: &Record, guarantees: Guarantees) -> (Vec<Observation>, Vec<(Time, Incident)>) {
+    let mut outcomes: Vec<(Time, Outcome)> = (record.failed_recoveries.iter())
+        .map(|facts| (facts.timeline.until, facts.outcome(facts.is_starved(guarantees, record))))
         .collect();
-    for observation in std::mem::take(&mut record.observations) {
+    let mut observations = Vec::new();
+    let mut incidents = record.incidents.clone();
+    for observation in &record.observations {
         match observation.exemption() {
             Some(outcome) => outcomes.push((observation.symptom.time(), outcome)),
-            None => record.observations.push(observation),
+            None => observations.push(observation.clone()),
         }
     }
     // Keep both lists in the order of time, since the first entry becomes the headline.
@@ -190,14 +196,14 @@ pub(crate) fn apply(record: &mut Record, guarantees: Guarantees) {
         match outcome {
             Outcome::Passed | Outcome::Consequence | Outcome::MissingWork(None) => {}
             Outcome::MissingWork(Some(incident)) | Outcome::Inconclusive(incident) => {
-                let position = record.incidents.iter().take_while(|(time, _)| *time < at).count();
-                record.incidents.insert(position, (at, incident));
+                let position = incidents.iter().take_while(|(time, _)| *time < at).count();
+                incidents.insert(position, (at, incident));
             }
             Outcome::Missed(observation) => {
-                let position =
-                    record.observations.iter().take_while(|other| other.symptom.time() < at).count();
-                record.observations.insert(position, *observation);
+                let position = observations.iter().take_while(|other| other.symptom.time() < at).count();
+                observations.insert(position, *observation);
             }
         }
     }
+    (observations, incidents)
 }

@@ -12,17 +12,7 @@ pub struct SignalBaseline(BTreeMap<Signal, Tally>);
 impl SignalBaseline {
     /// Counts a result.
     pub fn add(&mut self, signal: Signal, result: SampleResult) {
-        // Leave throttled requests out. If the test has exhausted a rate limit, the baseline would otherwise
-        // allow just as many real errors later.
-        if signal == Signal::Requests && result == SampleResult::Throttled {
-            return;
-        }
         self.0.entry(signal).or_default().add(SampleResult::of(result == SampleResult::Ok), 1);
-    }
-
-    /// The number of requests.
-    pub fn requests(&self) -> u64 {
-        self.of(&Signal::Requests).total
     }
 
     /// Whether any request or health check has failed, or a request was passed on to another node.
@@ -33,20 +23,9 @@ impl SignalBaseline {
         })
     }
 
-    /// Discards the results of requests, and keeps those of health checks.
-    pub fn forget_requests(&mut self) {
-        self.0.retain(|signal, _| !signal.is_of_requests());
-    }
-
-    /// Takes each signal back to its results in an `earlier` state of this baseline, if its errors have
-    /// become more frequent since. Otherwise a system that degrades would raise what its recovery checks
-    /// allow.
-    pub fn discard_decline(&mut self, earlier: SignalBaseline) {
-        for (signal, results) in earlier.0 {
-            if self.of(&signal).share() > results.share() {
-                self.0.insert(signal, results);
-            }
-        }
+    /// Discards the results of the signals that `is_selected` selects.
+    pub fn forget(&mut self, is_selected: impl Fn(&Signal) -> bool) {
+        self.0.retain(|signal, _| !is_selected(signal));
     }
 
     /// Whether operations of this name have nearly always been answered.
@@ -64,8 +43,6 @@ impl SignalBaseline {
     pub fn required(&self) -> impl Iterator<Item = (&Signal, Tally)> {
         self.0.iter().map(|(signal, results)| (signal, *results)).filter(|(signal, results)| match signal {
             Signal::OperationAt(name, _) => self.is_executed_everywhere(name),
-            // Without any error in the baseline, the rule for all requests is as strict.
-            Signal::Errors(_) => self.of(&Signal::Requests).errors > 0,
             _ => has_worked(*results),
         })
     }

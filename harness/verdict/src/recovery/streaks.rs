@@ -2,7 +2,7 @@
 //! fault, and then not fail many times in a row.
 
 use super::restarts::Restarts;
-use super::{Outage, SampleResult, Series, Signal, State, Timeline, allowed_share, is_overdue, new_outage};
+use super::{Outage, SampleResult, Series, Signal, State, Timeline, as_before, is_overdue, new_outage};
 use crate::thresholds::CHANCE;
 
 pub(super) fn judge(timeline: &Timeline, series: &Series) -> State {
@@ -36,7 +36,10 @@ pub(super) fn judge(timeline: &Timeline, series: &Series) -> State {
         seen += u64::from(sample.count);
         match sample.result {
             SampleResult::Ok => {
-                if streak.take().is_some_and(|streak| !has_worked || is_relapse(series, &streak, seen)) {
+                if streak
+                    .take()
+                    .is_some_and(|streak| !has_worked || is_relapse(timeline, series, &streak, seen))
+                {
                     working_since = sample.end;
                 } else if !has_worked {
                     // Count only the duration of the request. The system is not to blame for the time before
@@ -53,14 +56,18 @@ pub(super) fn judge(timeline: &Timeline, series: &Series) -> State {
                 if !restarts.overlap(sample) {
                     unexplained += u64::from(sample.count);
                 }
-                if is_overdue(timeline, streak, sample.start) && is_beyond_chance(series, unexplained) {
+                if is_overdue(timeline, streak, sample.start)
+                    && is_beyond_chance(timeline, series, unexplained)
+                {
                     return State::Missed(streak.clone());
                 }
             }
         }
     }
     match streak {
-        Some(streak) if !has_worked || is_beyond_chance(series, streak.results.errors) => State::Open(streak),
+        Some(streak) if !has_worked || is_beyond_chance(timeline, series, streak.results.errors) => {
+            State::Open(streak)
+        }
         None if !has_worked && needs_sample(timeline, &series.signal) => {
             State::Open(new_outage(series, healed))
         }
@@ -70,20 +77,20 @@ pub(super) fn judge(timeline: &Timeline, series: &Series) -> State {
 
 /// Whether so many errors in a row are too many to be chance in a recovered system. Only requests are allowed
 /// to fail by chance, so for other signals this is always true.
-fn is_beyond_chance(series: &Series, errors: u64) -> bool {
-    !series.signal.is_of_requests() || probability(series, errors) < CHANCE
+fn is_beyond_chance(timeline: &Timeline, series: &Series, errors: u64) -> bool {
+    !series.signal.is_of_requests() || probability(timeline, series, errors) < CHANCE
 }
 
 /// Whether a streak of errors that has ended shows that the system had not yet recovered. `seen` is the
 /// number of results so far: the more there are, the longer a streak can be by chance.
-fn is_relapse(series: &Series, streak: &Outage, seen: u64) -> bool {
+fn is_relapse(timeline: &Timeline, series: &Series, streak: &Outage, seen: u64) -> bool {
     let may_be_chance = series.signal.is_of_requests() || matches!(series.signal, Signal::Health(_));
-    !may_be_chance || probability(series, streak.results.errors) * (seen as f64) < CHANCE
+    !may_be_chance || probability(timeline, series, streak.results.errors) * (seen as f64) < CHANCE
 }
 
 /// The probability that so many results in a row are errors, if the system is as good as before.
-fn probability(series: &Series, errors: u64) -> f64 {
-    allowed_share(series.baseline).powf(errors as f64)
+fn probability(timeline: &Timeline, series: &Series, errors: u64) -> f64 {
+    as_before(timeline, series).limit().powf(errors as f64)
 }
 
 /// Whether the recovery stays undecided as long as this signal has no sample.

@@ -97,3 +97,21 @@ fn a_violation_of_the_control_run_refers_to_no_operation_of_that_run() {
     let expected = anomaly("lost", "in the control run, 7 was added, but a read lacks it");
     assert_eq!(verdict(record(&[], None), Some(&loses)).checkers[1].anomalies, [expected]);
 }
+
+#[test]
+fn a_late_exit_under_a_restart_policy_is_allowed_only_if_it_needs_a_fault() {
+    let exit = Exit { at: time(40), restarts: true, ..EXIT };
+    let crashes = verdict(exited(&[], exit.clone()), None);
+    let starves = verdict(stalled(stall(36, 40, 90), exited(&[], exit.clone())), None);
+    for (control_run, valid) in [(passing(), Valid), (crashes, Invalid), (starves, Unknown)] {
+        assert_eq!(verdict(exited(&[Kill], exit.clone()), Some(&control_run)).valid, valid);
+    }
+}
+
+#[test]
+fn refusals_since_a_mix_are_a_violation_only_if_they_also_come_without_it() {
+    let run = || missed(&[], Late { refuses_since: Some(time(19)), ..timeout(20) });
+    let fails = verdict(missed(&[], timeout(20)), None);
+    assert_eq!([passing(), fails].map(|control| verdict(run(), Some(&control)).valid), [Unknown, Invalid]);
+    assert!(verdict(run(), None).summary.contains("under the load of the test"));
+}

@@ -13,6 +13,7 @@ mod checkers;
 mod facts;
 mod plans;
 
+use std::borrow::Borrow;
 use std::time::Duration;
 
 use rashomon_core::FaultKind::{self, Kill};
@@ -50,6 +51,7 @@ const EXIT: Exit = Exit {
     is_success: false,
     has_served: true,
     jobs: JobsDone::No,
+    last_success: None,
     has_failed_sync: false,
     has_damage: false,
     stop_request: None,
@@ -68,6 +70,7 @@ fn timeout(from: u64) -> Late {
         until: time(from + 30),
         damaged: Vec::new(),
         may_refuse: false,
+        refuses_since: None,
         is_intermittent: false,
     }
 }
@@ -104,10 +107,10 @@ fn decide(
 fn decide_by(
     rules: &Rules,
     checkers: Vec<Verdict>,
-    record: Record,
+    record: impl Borrow<Record>,
     control_run: Option<&RunVerdict>,
 ) -> RunVerdict {
-    judge::decide(checkers, record, rules, control_run)
+    judge::decide(checkers, record.borrow(), rules, control_run)
 }
 
 /// The verdict on a run with a correct history.
@@ -173,6 +176,7 @@ fn trial(name: &str, from: u64, until: u64) -> trials::TrialSpan {
         from: time(from),
         until: time(until),
         has_passed: true,
+        is_cut_short: false,
         refused: 0,
     }
 }

@@ -89,14 +89,16 @@ fn a_short_stall_may_begin_a_long_outage_only_in_a_black_box() {
 /// A program that spins always waits for a CPU on a busy machine, so every run of it is starved.
 #[test]
 fn a_control_run_is_invalid_if_its_baseline_has_passed_with_half_as_many_stalls() {
-    for failure in [missed(&[Kill], timeout(20)), exited(&[Kill], EXIT)] {
+    // An exit that repeats right after the same fault needs no busy baseline.
+    for (failure, in_any_case) in [(missed(&[Kill], timeout(20)), Unknown), (exited(&[Kill], EXIT), Invalid)]
+    {
         let run = |percent| on_a_busy_machine(percent, failure.clone());
         let with_incident = |incident| Record { incidents: vec![(time(4), incident)], ..run(80) };
         for (case, guarantees, run, valid) in [
             ("a first run", PROGRAM, run(80), Unknown),
             ("a busy baseline", CONTROL, run(41), Invalid),
-            ("a calm baseline", CONTROL, run(39), Unknown),
-            ("no baseline", CONTROL, Record { baseline: recovery::Tally::default(), ..run(80) }, Unknown),
+            ("a calm baseline", CONTROL, run(39), in_any_case),
+            ("no baseline", CONTROL, Record { baseline: recovery::Tally::default(), ..run(80) }, in_any_case),
             ("errors in the baseline", CONTROL, with_incident(Incident::StalledBaseline), Unknown),
             ("unsent requests", CONTROL, with_incident(unsent()), Unknown),
         ] {
@@ -107,12 +109,10 @@ fn a_control_run_is_invalid_if_its_baseline_has_passed_with_half_as_many_stalls(
 
 #[test]
 fn a_busy_baseline_proves_nothing_about_other_failures() {
-    let mut only_first_start = exited(&[Kill], EXIT);
-    only_first_start.faults[0].from = time(2);
     for (case, run) in [
         ("errors that come and go", missed(&[Kill], Late { is_intermittent: true, ..timeout(20) })),
         ("an exit before the first fault", exited(&[Kill], Exit { at: time(9), ..EXIT })),
-        ("an exit after a fault of the first start", only_first_start),
+        ("an exit long after the fault", exited(&[Kill], Exit { at: time(46), ..EXIT })),
     ] {
         assert_eq!(verdict_of(CONTROL, on_a_busy_machine(80, run)).valid, Unknown, "{case}");
     }

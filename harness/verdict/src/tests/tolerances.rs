@@ -141,11 +141,18 @@ fn a_restart_policy_covers_only_the_first_start_and_the_effects_of_faults() {
         (&[], 2, Exit { jobs: JobsDone::Possibly, ..idle(0, 5) }, Valid),
         (&[], 2, Exit { jobs: JobsDone::Yes, ..idle(0, 5) }, Invalid),
         (&[], 2, recycled.clone(), Valid),
+        (&[], 2, Exit { is_success: true, ..server(0, 5) }, Valid),
         (&[], 2, Exit { jobs: JobsDone::No, ..recycled }, Invalid),
         (&[], 2, Exit { restarts: false, ..recycled }, Invalid),
         (&[Kill], 2, server(0, 9), Invalid),
-        (&[Kill], 2, Exit { node: NodeId(2), ..server(0, 500) }, Valid),
-        (&[Kill], 2, server(50, 60), Valid),
+        (&[Kill], 2, Exit { node: NodeId(2), ..server(0, 25) }, Valid),
+        (&[Kill], 2, Exit { node: NodeId(2), ..server(0, 26) }, Unknown),
+        (&[Kill], 2, Exit { last_success: Some(time(20)), ..server(0, 22) }, Valid),
+        (&[Kill], 2, Exit { last_success: Some(time(21)), ..server(0, 22) }, Unknown),
+        (&[Clock], 2, Exit { last_success: Some(time(10)), ..server(0, 15) }, Valid),
+        (&[Clock], 2, Exit { last_success: Some(time(11)), ..server(0, 15) }, Unknown),
+        (&[Kill], 2, Exit { ready_for: Duration::ZERO, ..idle(50, 60) }, Valid),
+        (&[Kill], 2, server(50, 60), Unknown),
         (&[Kill], 2, server(51, 60), Invalid),
         (&[Kill], 25, server(20, 30), Invalid),
         (&[Kill], 25, server(20, 22), Valid),
@@ -161,7 +168,7 @@ fn a_restart_policy_covers_only_the_first_start_and_the_effects_of_faults() {
 
 #[test]
 fn the_effects_of_a_clock_fault_last_until_the_clock_has_caught_up() {
-    for (started, valid) in [(150, Valid), (151, Invalid)] {
+    for (started, valid) in [(150, Unknown), (151, Invalid)] {
         let exit = Exit { started: time(started), at: time(160), restarts: true, ..EXIT };
         assert_eq!(verdict(exited(&[Clock], exit), None).valid, valid);
     }

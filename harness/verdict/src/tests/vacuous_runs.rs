@@ -223,8 +223,7 @@ fn a_run_needs_operations_unless_it_checks_only_invariants() {
 
 #[test]
 fn a_few_errors_in_the_baseline_are_only_a_note() {
-    let note =
-        "1 of 100 requests failed without any fault, so recovery checks allow a similar share of errors";
+    let note = "1 of 100 requests failed without any fault";
     for (errors, expected) in [(0, &[][..]), (1, &[note])] {
         let verdict = verdict(Record { baseline: Tally { total: 100, errors }, ..record(&[], None) }, None);
         assert_eq!(verdict.valid, Valid);
@@ -235,13 +234,23 @@ fn a_few_errors_in_the_baseline_are_only_a_note() {
 #[test]
 fn many_errors_in_the_baseline_suggest_overload_if_most_are_timeouts_and_writes_succeed() {
     let advice = ". Most timed out, so try a lower --rate";
-    for (baseline_timeouts, writes, advice) in [(21, 1, advice), (20, 1, ""), (21, 0, "")] {
+    let line = ". If such errors are normal, add this line to the system file: expected-errors = \"50%\"";
+    for (baseline_timeouts, writes, advice) in [(21, 1, advice), (20, 1, line), (21, 0, line)] {
         let baseline = Tally { total: 100, errors: 40 };
         let run = Record { baseline, baseline_timeouts, writes: work(writes, writes), ..record(&[], None) };
         let verdict = verdict(run, None);
         let expected = format!("inconclusive: 40 of 100 requests failed without any fault{advice}");
         assert_eq!(problems(&verdict), [expected]);
         assert!(!verdict.is_vacuous(), "a search would ignore it");
+    }
+}
+
+#[test]
+fn clearly_more_errors_than_the_file_expects_are_inconclusive() {
+    for (percent, errors, valid) in [(2, 9, Valid), (2, 10, Unknown), (20, 36, Valid), (20, 37, Unknown)] {
+        let rules = Rules { expected_errors: Some(recovery::Share::percent(percent)), ..Rules::default() };
+        let run = Record { baseline: Tally { total: 100, errors }, ..record(&[], None) };
+        assert_eq!(verdict_by(&rules, run).valid, valid, "{errors} errors, {percent}%");
     }
 }
 

@@ -83,7 +83,7 @@ pub enum NoteKind {
     Continued,
     /// The file operations that a power failure before the first anomaly has lost.
     LostOperations,
-    /// A log has the report of a sanitizer, a race detector, a panic or a segmentation fault.
+    /// A log has the report of a panic or a segmentation fault.
     SuspiciousLog,
     /// The last output of a node whose crash is inconclusive.
     CrashOutput,

@@ -69,3 +69,21 @@ fn a_comparison_without_its_runs_keeps_their_failures_and_names_the_wiped_node()
     let named = comparison("rashomon compare hdfs ceph --nemesis wipe --target=datanode,osd");
     assert_eq!(named["runs"][0]["fault"], run["fault"]);
 }
+
+#[test]
+fn a_kind_of_error_that_has_failed_a_recovery_stands_for_the_requests() {
+    let series = |signal: Value, count: u32| json!({"signal": signal, "samples": [[0, 0, "error", count]]});
+    let line =
+        |judgement: Value, series: &[Value]| json!({"judgement": judgement, "timeline": {"series": series}});
+    let (refused, timed_out) = (json!({"errors": "unavailable"}), json!({"errors": "timed-out"}));
+    let stored = [series(json!("requests"), 3), series(refused.clone(), 2), series(timed_out, 1)];
+    for (before, after, count) in [
+        (json!({"missed": {"signal": refused}}), json!({"missed": {"signal": "requests"}}), 2),
+        (json!({"at": 5}), json!({"at": 5}), 3),
+    ] {
+        assert_eq!(
+            upgraded("recovery", &line(before, &stored)),
+            line(after, &[series(json!("requests"), count)])
+        );
+    }
+}

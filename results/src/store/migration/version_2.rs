@@ -21,6 +21,7 @@ pub(super) fn migration(format: &str) -> Option<Migration> {
         "verdict" => |document, _| findings(document),
         "suite" => |document, _| suite(document),
         "comparison" => comparison,
+        "recovery" => |document, _| recovery(document),
         _ => return None,
     })
 }
@@ -99,6 +100,24 @@ impl TargetTable {
             }
         }
     }
+}
+
+/// Removes the series that count the requests once more for each kind of error. If the recovery has failed by
+/// one of them, that one becomes the series of the requests.
+fn recovery(recovery: &mut Value) {
+    let places = ["/judgement/missed/signal", "/judgement/no-evidence/0/signal", "/judgement/pending"];
+    let is_of_errors = |signal: &Value| signal.get("errors").is_some();
+    let place = places.into_iter().find(|place| recovery.pointer(place).is_some_and(is_of_errors));
+    let failed =
+        place.and_then(|place| Some(std::mem::replace(recovery.pointer_mut(place)?, json!("requests"))));
+    let Some(series) = recovery.pointer_mut("/timeline/series").and_then(Value::as_array_mut) else { return };
+    if let Some(failed) = failed {
+        series.retain(|series| series["signal"] != "requests");
+        for series in series.iter_mut().filter(|series| series["signal"] == failed) {
+            series["signal"] = "requests".into();
+        }
+    }
+    series.retain(|series| !is_of_errors(&series["signal"]));
 }
 
 /// Gives the findings of a verdict or a case the `keys` by which a later suite recognizes them.

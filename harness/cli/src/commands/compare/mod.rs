@@ -16,7 +16,7 @@ use rashomon_results::comparison::{Baseline, Comparison, MeasuredRun};
 use rashomon_results::measurement::Metric;
 use rashomon_results::{RunFolder, RunVerdict, Status};
 use rashomon_run::RunError;
-use rashomon_run::progress::NoObserver;
+use rashomon_run::progress::Observer;
 
 use self::flags::CompareArguments;
 use crate::driver::Driver;
@@ -96,7 +96,8 @@ fn execute_all(
         let planned = &runs[run];
         let plan = Plan { seed: Seed(planned.plan.seed.0.wrapping_add(round)), ..planned.plan.clone() };
         let command = format!("{} --seed {}", planned.command, plan.seed);
-        let verdict = execute_one(&plan, &command, arguments.sim, round, driver);
+        let waits = &mut progress::Waits(&bar, &plan.system.name);
+        let verdict = execute_one(&plan, &command, arguments.sim, round, driver, waits);
         (planned, plan, command, verdict)
     };
     driver.for_each(rounds, execute, |(planned, plan, command, verdict)| {
@@ -156,6 +157,7 @@ fn execute_one(
     is_simulated: bool,
     round: u64,
     driver: &Driver,
+    observer: &mut dyn Observer,
 ) -> Result<RunVerdict, RunError> {
     if is_simulated
         && round > 0
@@ -164,7 +166,7 @@ fn execute_one(
     {
         return Ok(verdict);
     }
-    Ok(driver.run(plan, command, &mut NoObserver)?.verdict)
+    Ok(driver.run(plan, command, observer)?.verdict)
 }
 
 fn wrong(flag: &str, reason: impl Into<String>) -> PlanError {

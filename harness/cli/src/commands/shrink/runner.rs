@@ -14,12 +14,12 @@ use rashomon_report::index;
 use rashomon_results::store::document;
 use rashomon_results::{RunFolder, RunVerdict};
 use rashomon_run::interpreter::InterpreterError;
-use rashomon_run::progress::NoObserver;
 use rashomon_run::{FinishedRun, RunError};
 use rashomon_search::shrink::live::{AttemptOutcome, Original, Runner, sentence};
 
 use super::{Size, command};
 use crate::driver::Driver;
+use crate::output::progress::Waits;
 
 /// Number of consecutive failed starts that end the search. A single failure may be due to a busy machine.
 const MAX_FAILED_STARTS: usize = 3;
@@ -122,8 +122,9 @@ impl Runner for LiveRunner<'_> {
             return None;
         }
         self.bar.set_message(format!("run {}, {phase}: {}", self.runs + 1, sentence(plans.first()?)));
-        let execute =
-            |(position, plan)| (position, self.driver.run(plan, &command(self.file), &mut NoObserver));
+        let execute = |(position, plan)| {
+            (position, self.driver.run(plan, &command(self.file), &mut Waits(&self.bar, phase)))
+        };
         let mut outcomes = BTreeMap::new();
         self.driver.for_each(plans.iter().enumerate(), execute, |(position, outcome)| {
             let outcome = outcome.map(|FinishedRun { folder, verdict, failure, .. }| RunSummary {

@@ -18,7 +18,7 @@ use indicatif::{ProgressBar, ProgressDrawTarget, ProgressStyle};
 use rashomon_core::{DiskKind, FabricKind, NodeId};
 use rashomon_plan::Plan;
 use rashomon_results::counted;
-use rashomon_run::progress::Observer;
+use rashomon_run::progress::{Event, Observer};
 
 use log::{Log, TrialLines};
 pub(crate) use screen::clear_before_exit;
@@ -50,6 +50,17 @@ fn live_view(screen: &Arc<Screen>, name: &str, plan: &Plan, nodes: &[NodeId]) ->
         screen.print(line);
     }
     Box::new(screen.begin(name, Some(Run::new(plan, nodes, Detail::Strips))))
+}
+
+/// Shows only the long waits of a run, above the progress bar of its command. The text is the name of the run.
+pub(crate) struct Waits<'a>(pub(crate) &'a ProgressBar, pub(crate) &'a str);
+
+impl Observer for Waits<'_> {
+    fn event(&mut self, event: &Event<'_>) {
+        if let Event::Waiting(text) = event {
+            self.0.suspend(|| errln!("  {}: waiting for {text}", self.1));
+        }
+    }
 }
 
 /// Shows how many cases of a suite are done, and which are running.

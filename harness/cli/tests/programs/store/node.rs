@@ -66,6 +66,7 @@ pub(crate) fn run(
             }
         }
         "race" => eprintln!("WARNING: DATA RACE\n  main.put()"),
+        "panic" => eprintln!("panic: nil map\n  main.put()"),
         _ => {}
     }
     let node = &Node {

@@ -8,12 +8,13 @@ use std::time::Duration;
 use rashomon_core::{Disruption, Fault, Stalls, Target, Time, ToleranceRule};
 use rashomon_plan::{Clocks, Nemesis, Plan};
 use rashomon_results::{Note, NoteKind, RunFolder, RunVerdict, ScheduleEntry, Status, StoreError};
+use rashomon_verdict::thresholds::START_TIME;
 use rashomon_verdict::trials::TrialSpan;
 use rashomon_verdict::{CONTROL_RUN, Facts};
 
-use crate::budget::{final_waits, wrap_up};
+use crate::budget::{TimeBudget, final_waits, wrap_up};
 use crate::execute::Settings;
-use crate::progress::{Event, NoObserver, Observer, Phase};
+use crate::progress::{Event, Observer, Phase};
 
 /// The time without a fault before the first trial that is repeated.
 const LEAD_TIME: Duration = Duration::from_secs(1);
@@ -32,7 +33,17 @@ pub(in crate::execute) fn plan(
         return Ok(None);
     }
     let causes = || verdict.tolerated_failures.iter().filter(|used| !used.tolerance.spec().allows);
-    let Some(earliest) = causes().map(|used| used.from).min() else { return Ok(None) };
+    if causes().next().is_none() {
+        return Ok(None);
+    }
+    if causes().all(|used| used.tolerance == ToleranceRule::LateExit) {
+        let tested_from = verdict.totals.start;
+        let lives = causes().map(|used| verdict.stalls.active(used.from.max(tested_from)..used.until));
+        return Ok(Some(without_faults(original, lives.max().unwrap_or_default())));
+    }
+    // The verdict is not valid anyway, so late exits no longer matter.
+    let causes = || causes().filter(|used| used.tolerance != ToleranceRule::LateExit);
+    let earliest = causes().map(|used| used.from).min().unwrap_or_default();
     let Some(mut schedule) = folder.schedule()? else { return Ok(None) };
     let stalls = if original.stretches_faults() { &verdict.stalls } else { &Stalls::NONE };
     let mut span = verdict.totals.tested_span();
@@ -59,29 +70,54 @@ pub(in crate::execute) fn run(
 ) -> Option<RunVerdict> {
     // The last recovery may take as long as the start.
     let length = original.record.totals.start.since(Time::ZERO) * 2 + plan.time_limit + final_waits(plan);
-    if !settings.budget.fits(length + wrap_up(length)) {
+    // A correct program often needs a run without faults to be valid. Like a check, it may overrun the budget.
+    let is_check = plan.kinds().is_empty() && !original.record.has_failed;
+    let budget = if is_check { TimeBudget::default() } else { settings.budget.clone() };
+    if !budget.fits(length + wrap_up(length)) {
         let text = format!(
             "the budget had no time for a control run; `rashomon test --replay {}` has one",
             rashomon_system_file::quoted(&folder.path().to_string_lossy())
         );
-        original.record.notes.push(Note::new(NoteKind::ControlRun, text));
+        original.notes.push(Note::new(NoteKind::ControlRun, text));
         return None;
     }
     observer.event(&Event::Phase(Phase::Repeating));
+    let text = format!("a control run with a time limit of {} s", plan.time_limit.as_secs());
+    observer.event(&Event::Waiting(&text));
     let settings =
-        Settings { out: folder.path().join(CONTROL_RUN), is_control_run: true, ..settings.clone() };
-    match super::live::run(plan, repeats - 1, None, &settings, &mut NoObserver, interrupted) {
+        Settings { out: folder.path().join(CONTROL_RUN), is_control_run: true, budget, ..settings.clone() };
+    match super::live::run(plan, repeats - 1, None, &settings, &mut Waits(observer), interrupted) {
         Ok(control) => {
             original.control_run = Some(control.folder.id());
             Some(control.verdict)
         }
         Err(error) => {
-            original
-                .record
-                .notes
-                .push(Note::new(NoteKind::ControlRun, format!("the control run failed: {error}")));
+            original.notes.push(Note::new(NoteKind::ControlRun, format!("the control run failed: {error}")));
             None
         }
+    }
+}
+
+/// Passes on only what a control run waits for. Its faults and failures are not those of the test.
+struct Waits<'a>(&'a mut dyn Observer);
+
+impl Observer for Waits<'_> {
+    fn event(&mut self, event: &Event<'_>) {
+        if let Event::Waiting(_) = event {
+            self.0.event(event);
+        }
+    }
+}
+
+/// A plan that shows whether a process also ends by itself, after it has worked for as long as this `life`.
+fn without_faults(original: &Plan, life: Duration) -> Plan {
+    Plan {
+        // A restart policy covers the exits in the first start.
+        time_limit: START_TIME + life * 3 / 2,
+        nemesis: Nemesis::Recorded(Vec::new()),
+        scenarios: Vec::new(),
+        clocks: Clocks { stretch: true, is_time_limit_set: true, ..original.clocks },
+        ..original.clone()
     }
 }
 
@@ -107,6 +143,9 @@ fn without(
         // Later faults belong to scenarios, which the plan repeats by itself.
         recorded.at <= tested && (!is_suspect || kind.ends_process())
     });
+    if suspects.contains(&ToleranceRule::HeavyMix) {
+        plan.mixes.recorded = Some(Vec::new());
+    }
     // This may exceed the original limit, if faults have waited for a recovery.
     plan.time_limit = tested + Duration::from_secs(1);
     plan.nemesis = Nemesis::Recorded(faults);
@@ -121,7 +160,7 @@ mod tests {
     use rashomon_results::{Ended, ScheduleEvent, ToleratedFailure, Totals};
 
     use super::*;
-    use crate::TimeBudget;
+    use crate::progress::NoObserver;
 
     fn at(second: u32) -> Time {
         Duration::from_secs(second.into()).into()
@@ -143,6 +182,7 @@ mod tests {
             schedule.write(&intent).unwrap();
             schedule.write(&ScheduleEntry::new(from, id, ScheduleEvent::Injected)).unwrap();
             trials.push(TrialSpan {
+                is_cut_short: false,
                 refused: 0,
                 name: String::new(),
                 is_quiet: false,
@@ -181,6 +221,6 @@ mod tests {
         let mut facts = Facts::default();
         let result =
             run(&control, 1, &mut facts, &folder, &settings, &mut NoObserver, &AtomicBool::new(false));
-        assert!(result.is_none() && facts.record.notes[0].text.contains("no time for a control run"));
+        assert!(result.is_none() && facts.notes[0].text.contains("no time for a control run"));
     }
 }

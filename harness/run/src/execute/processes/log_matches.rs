@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use rashomon_core::{Class, NodeId};
-use rashomon_live::{LogFindings, LogMatches};
+use rashomon_live::{LogFindings, LogMatches, is_of_detector};
 use rashomon_results::{Note, NoteKind};
 use rashomon_verdict::recovery::Outcome;
 use rashomon_verdict::{Check, Failure, Record};
@@ -28,18 +28,19 @@ pub(super) fn report(logs: BTreeMap<NodeId, LogFindings>, record: &mut Record) {
     for (node, LogFindings { fatal, fatal_pattern, suspicious, .. }) in logs {
         let file = format!("nodes/{node}/stderr.log");
         if fatal.count > 0 {
-            record.fatal_logs.extend(fatal_pattern.map(|pattern| (node, (pattern, fatal.count))));
-            let text = format!("{file} matches `fatal-log` {}", times(fatal.count));
+            record.fatal_logs.insert(node, (fatal_pattern, fatal.count));
+            let text = if is_of_detector(&fatal.excerpt[0]) {
+                format!("{file} has the report of a race detector or a sanitizer")
+            } else {
+                format!("{file} matches `fatal-log` {}", times(fatal.count))
+            };
             let mut anomaly = Failure::new(Class::Assertion, "fatal-log", &text).anomaly;
             anomaly.details.extend(fatal.at.map(|at| ("time".to_owned(), at.0.into())));
             anomaly.evidence = unseen(fatal, record);
             record.add_anomaly("logs", Class::Assertion, anomaly);
         }
         if suspicious.count > 0 {
-            let text = format!(
-                "{file} reports a panic, a segmentation fault, a data race or a sanitizer's finding {}",
-                times(suspicious.count)
-            );
+            let text = format!("{file} reports a panic or a segmentation fault {}", times(suspicious.count));
             record.notes.push(Note {
                 kind: NoteKind::SuspiciousLog,
                 text,

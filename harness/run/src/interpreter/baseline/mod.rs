@@ -1,10 +1,10 @@
 //! The baseline: what the system could do before the first fault. To count as healthy later, it must still be
 //! able to do that.
 //!
-//! A program may answer its first request while some of its backends are still starting. So a baseline with
-//! many errors is *provisional* for a while. If they become rarer, it begins again. It also begins again
-//! after errors that stalls may have caused, since those must not hide later ones.
+//! A program may answer its first request while some of its backends are still starting. So its baseline begins
+//! again until it has no more [errors] than expected.
 
+mod errors;
 mod writes;
 
 #[cfg(test)]
@@ -15,18 +15,15 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use rashomon_core::generator::Invocation;
-use rashomon_core::{ActiveClock, Fallback, Kind, NodeId, ReasonKind, Recovery, Time};
+use rashomon_core::{ActiveClock, Fallback, Kind, NodeId, Reason, ReasonKind, Recovery, Time};
 use rashomon_plan::Plan;
-use rashomon_verdict::Record;
-use rashomon_verdict::recovery::{
-    Attempts, SampleResult, Signal, SignalBaseline, Tally, has_start_errors, has_too_many_errors, has_worked,
-    is_suspicious,
-};
-use rashomon_verdict::starvation;
-use rashomon_verdict::thresholds::{BASELINE_REQUESTS, FIRST_STARTS, MAX_STALLED_BASELINES, START_TIME};
+use rashomon_verdict::recovery::{Expectation, SampleResult, Signal, SignalBaseline, has_worked};
+use rashomon_verdict::thresholds::{FIRST_STARTS, UNDECLARED_ERRORS, WINDOW};
+use rashomon_verdict::{Incident, Record, starvation};
 
 use super::Completed;
 use super::health::selectors::Selectors;
+use errors::{Errors, Review};
 use writes::Writes;
 pub(crate) use writes::write_result;
 
@@ -41,38 +38,16 @@ pub(crate) struct Baseline {
     pub(super) selectors: Selectors,
     /// For each node, whether a final read that is sent to it may be served by another node.
     pub(super) fallbacks: BTreeMap<NodeId, Fallback>,
-    sampling: Sampling,
+    /// Whether samples are taken: from the end of the warm-up until the first fault.
+    is_open: bool,
     signals: SignalBaseline,
-    /// The signals when a provisional baseline first had enough requests.
-    first_signals: Option<SignalBaseline>,
+    /// The number of requests in `signals`.
+    requests: u64,
     /// `None` unless errors without a fault matter to the verdict, as they do for a program.
-    attempts: Option<Attempts>,
-    /// How often the samples were discarded.
-    restarts: u32,
-    /// How often the samples had errors that stalls may have caused.
-    stalled: u32,
+    errors: Option<Errors>,
     /// Whether a long stall came before the last sample.
     has_frozen: bool,
-    has_faults: bool,
     clock: ActiveClock,
-}
-
-enum Sampling {
-    /// No samples are taken: during the warm-up, and from the first fault on.
-    Closed,
-    /// The samples may still have errors of the start.
-    Provisional {
-        /// When the baseline first began.
-        since: Time,
-        /// The results of the first attempts of requests, in their order.
-        results: Vec<SampleResult>,
-        /// For each request, whether its first node has executed it. A retry at another node hides most
-        /// errors of a start from `results`.
-        at_first_node: Vec<SampleResult>,
-        /// Whether stalls may have caused one of their errors.
-        has_stalled: bool,
-    },
-    Open,
 }
 
 impl Baseline {
@@ -94,15 +69,12 @@ impl Baseline {
             writes: Writes::new(kind.is_black_box()),
             selectors: Selectors::default(),
             fallbacks: BTreeMap::new(),
-            sampling: Sampling::Closed,
+            is_open: false,
             signals: SignalBaseline::default(),
-            first_signals: None,
-            attempts: kind.is_program().then(Attempts::default),
-            restarts: 0,
-            stalled: 0,
+            requests: 0,
+            errors: kind.external().map(|program| Errors::new(Expectation::of(program.expected_errors()))),
             has_frozen: false,
             clock,
-            has_faults: !plan.kinds().is_empty(),
         }
     }
 
@@ -120,7 +92,7 @@ impl Baseline {
     /// clients have sent this `read` since has executed it itself.
     pub(super) fn doubts_fallbacks(&self, read: &Invocation) -> bool {
         let results = |node: &NodeId| self.signals.of(&Signal::OperationAt(read.f.clone(), *node));
-        self.attempts.is_some()
+        self.errors.is_some()
             && self.fallbacks.values().any(|fallback| *fallback != Fallback::Never)
             && self.fallbacks.keys().map(results).all(|results| results.total == 0 || has_worked(results))
     }
@@ -133,156 +105,141 @@ impl Baseline {
 
     /// Begins to take samples.
     pub(super) fn open(&mut self, now: Time) {
-        self.sampling = match self.attempts {
-            Some(_) => Sampling::Provisional {
-                since: now,
-                results: Vec::new(),
-                at_first_node: Vec::new(),
-                has_stalled: false,
-            },
-            None => Sampling::Open,
-        };
-    }
-
-    pub(super) fn close(&mut self) {
-        self.continue_as(Sampling::Closed);
-    }
-
-    /// Ends the wait for errors to become rarer. It must not have added errors to the baseline.
-    fn continue_as(&mut self, sampling: Sampling) {
-        self.sampling = sampling;
-        if let Some(first) = self.first_signals.take() {
-            self.signals.discard_decline(first);
+        self.is_open = true;
+        if let Some(errors) = &mut self.errors {
+            errors.begin(self.clock.deadline(now, self.warm_up_timeout / 2));
         }
     }
 
+    /// Ends the samples. Returns what they show against a valid verdict, apart from the errors of requests.
+    pub(super) fn close(&mut self) -> Vec<Incident> {
+        let was_open = std::mem::take(&mut self.is_open);
+        let Some(errors) = self.errors.as_ref().filter(|_| was_open) else { return Vec::new() };
+        // A standstill may have broken a node for good, so errors long after it count too.
+        let has_stalled = errors.are_of_stalls() || self.has_frozen && self.signals.has_errors();
+        has_stalled
+            .then_some(Incident::StalledBaseline)
+            .into_iter()
+            .chain(errors.failing_health_checks())
+            .collect()
+    }
+
+    /// Whether the requests so far may still have errors of the start.
     pub(super) fn is_provisional(&self) -> bool {
-        matches!(self.sampling, Sampling::Provisional { .. })
+        self.is_open && self.errors.as_ref().is_some_and(Errors::is_starting)
+    }
+
+    /// Whether they have had more errors than expected, which more requests may clear.
+    pub(super) fn is_suspicious(&self) -> bool {
+        self.is_provisional() && self.errors.as_ref().is_some_and(Errors::is_suspicious)
     }
 
     /// Whether the baseline has enough requests, and no errors of the start.
     pub(super) fn is_complete(&self) -> bool {
-        self.signals.requests() >= BASELINE_REQUESTS && !self.is_provisional()
+        self.requests >= WINDOW && !self.is_provisional()
     }
 
+    /// How often the baseline has begun again.
     pub(super) fn restarts(&self) -> u32 {
-        self.restarts
+        self.errors.as_ref().map_or(0, Errors::restarts)
     }
 
     pub(super) fn signals(&self) -> &SignalBaseline {
         &self.signals
     }
 
+    /// The share of errors that the system may have from now on.
+    pub(super) fn expected_errors(&self) -> Expectation {
+        match &self.errors {
+            Some(errors) => errors.expected,
+            None => Expectation(UNDECLARED_ERRORS).allowing(self.signals.of(&Signal::Requests)),
+        }
+    }
+
     /// Adds the errors of the baseline to the facts.
     pub(super) fn store(&self, record: &mut Record) {
-        record.baseline = self.errors();
-        record.baseline_timeouts = self.signals.of(&Signal::Errors(ReasonKind::TimedOut)).errors;
+        self.errors.iter().for_each(|errors| errors.store(record));
     }
 
     /// Whether the baseline of a program has ended, and has any request.
     pub(super) fn has_ended_with_requests(&self) -> bool {
-        matches!(self.sampling, Sampling::Closed) && self.errors().total > 0
+        !self.is_open && self.errors.as_ref().is_some_and(|errors| errors.of_requests().total > 0)
     }
 
-    /// The first attempts of requests, and their errors.
-    pub(super) fn errors(&self) -> Tally {
-        self.attempts.as_ref().map(Attempts::tally).unwrap_or_default()
-    }
-
-    /// In a run without faults, the baseline ends once it is complete. Otherwise it would include later
-    /// errors, and a system that degrades would pass.
-    fn takes_samples(&self) -> bool {
-        !matches!(self.sampling, Sampling::Closed) && (self.has_faults || !self.is_complete())
-    }
-
-    pub(super) fn add_sample(&mut self, signal: Signal, result: SampleResult) {
-        if !self.takes_samples() {
-            return;
-        }
-        if let (Sampling::Provisional { at_first_node, .. }, Signal::OperationAt(..)) =
-            (&mut self.sampling, &signal)
-        {
-            at_first_node.push(SampleResult::of(result == SampleResult::Ok));
-        }
-        self.signals.add(signal, result);
-    }
-
-    /// Counts a request of the workload. `may_block` says whether a healthy system may let it wait.
-    pub(super) fn count_attempt(&mut self, completed: &Completed, may_block: bool) {
-        let Completed { open, op, failure, .. } = completed;
+    /// How a request counts towards the share of errors. `None` if it has failed as it may in a healthy system.
+    /// `may_block` says whether such a system may let it wait.
+    pub(super) fn result_of(&self, completed: &Completed, may_block: bool) -> Option<SampleResult> {
+        let Completed { open, op, .. } = completed;
         let result = completed.result_without_retries();
-        // A healthy program may throttle the test, abort a write, and refuse to read a key that it never
-        // stored.
-        let is_expected = result == SampleResult::Throttled
-            || may_block && (op.kind == Kind::Fail || !completed.is_fast())
-            || !open.is_read && *failure == Some(ReasonKind::Aborted)
-            || open.is_read && op.key.is_some() && self.writes.is_unwritten(op.key.as_ref());
-        if is_expected || !self.takes_samples() {
+        let has_followers = |errors: &Errors| errors.has_followers(&open.invocation.f);
+        let is_healthy = may_block && (op.kind == Kind::Fail || !completed.is_fast())
+            || !open.is_read && completed.first_failure() == Some(ReasonKind::Aborted)
+            // A program may refuse to read a key that it never stored.
+            || open.is_read && op.key.is_some() && self.writes.is_unwritten(op.key.as_ref())
+            // Any node may be a follower by now, and clients have not got past the refusals of one before.
+            || op.kind == Kind::Fail && !self.is_provisional() && self.errors.as_ref().is_some_and(has_followers);
+        (!(result.is_error() && is_healthy)).then_some(result)
+    }
+
+    /// Adds a request of the usual mix, with its `samples` for each signal. `is_overloaded` says whether another
+    /// mix may still keep the system from serving.
+    pub(super) fn add_request(
+        &mut self,
+        completed: &Completed,
+        samples: Vec<(Signal, SampleResult)>,
+        is_overloaded: bool,
+    ) {
+        if !self.is_open {
             return;
         }
-        let Some(attempts) = &mut self.attempts else { return };
-        let is_stalled_error = result.is_error() && completed.has_stalled;
-        if let Sampling::Provisional { results, has_stalled, .. } = &mut self.sampling {
-            results.push(result);
-            *has_stalled |= is_stalled_error;
-        } else if is_stalled_error {
-            // The earlier samples are enough.
-            return self.close();
+        let result =
+            samples.iter().find(|(signal, _)| *signal == Signal::Requests).map(|(_, result)| *result);
+        // The test may have used up a rate limit.
+        if result == Some(SampleResult::Throttled) || is_overloaded {
+            return;
         }
-        attempts.add(open.invocation.f.clone(), open.first, result, op.kind);
-        self.has_frozen = starvation::has_long_stall(&self.clock.stalls(), Time::ZERO..op.time);
+        // Later requests must not change what a recovery requires, since the system may degrade.
+        if !self.is_complete() {
+            self.requests += 1;
+            samples.into_iter().for_each(|(signal, result)| self.signals.add(signal, result));
+            self.has_frozen = starvation::has_long_stall(&self.clock.stalls(), Time::ZERO..completed.op.time);
+        }
+        let Some(errors) = &mut self.errors else { return };
+        result.into_iter().for_each(|result| errors.add_request(completed, result));
+        if errors.is_starting() && self.requests >= errors.round_size() {
+            self.review(completed.op.time);
+        }
     }
 
-    /// Whether the baseline has errors that stalls may have caused. A standstill may have broken a node
-    /// for good, so that includes errors long after it.
-    pub(super) fn has_stalled(&self) -> bool {
-        let is_stalled_now = matches!(self.sampling, Sampling::Provisional { has_stalled: true, .. })
-            && self.errors().errors > 0;
-        is_stalled_now
-            || (self.stalled > MAX_STALLED_BASELINES || self.has_frozen) && self.signals.has_errors()
-    }
-
-    /// Whether a provisional baseline has just got another [`BASELINE_REQUESTS`] requests.
-    pub(super) fn is_due_for_review(&self) -> bool {
-        self.is_provisional()
-            && self.signals.requests() > 0
-            && self.signals.requests().is_multiple_of(BASELINE_REQUESTS)
-    }
-
-    /// Decides whether a provisional baseline begins again, goes on, or stands.
+    /// Decides whether a provisional baseline begins again, or stands.
     pub(super) fn review(&mut self, now: Time) {
-        let (Sampling::Provisional { since, results, at_first_node, has_stalled }, Some(attempts)) =
-            (&mut self.sampling, &mut self.attempts)
-        else {
-            return;
-        };
-        // The refusals of followers are not in the tally.
-        let is_stalled = std::mem::take(has_stalled) && attempts.tally().errors > 0;
-        self.stalled += u32::from(is_stalled);
-        if self.stalled > MAX_STALLED_BASELINES {
-            return self.continue_as(Sampling::Open);
+        let Some(errors) = self.errors.as_mut().filter(|errors| errors.is_starting()) else { return };
+        if errors.review(now) == Review::BeginsAgain {
+            self.signals.forget(|_| true);
+            self.requests = 0;
         }
-        let elapsed = self.clock.active(*since..now);
-        let has_time = elapsed < self.warm_up_timeout;
-        let stays_provisional = if is_stalled || has_start_errors(results) || has_start_errors(at_first_node)
-        {
-            // Discard the later results too. They were selected for having few errors.
-            results.clear();
-            at_first_node.clear();
-            *attempts = Attempts::default();
-            self.signals.forget_requests();
-            self.first_signals = None;
-            self.restarts += 1;
-            is_stalled || has_time
-        } else {
-            if self.signals.requests() >= BASELINE_REQUESTS {
-                self.first_signals.get_or_insert_with(|| self.signals.clone());
+    }
+
+    pub(super) fn add_health_check(&mut self, node: NodeId, result: &Result<(), Reason>, has_stalled: bool) {
+        if !self.is_open {
+            return;
+        }
+        self.signals.add(Signal::Health(node), SampleResult::of(result.is_ok()));
+        self.errors.iter_mut().for_each(|errors| errors.add_health_check(node, result, has_stalled));
+    }
+
+    /// Whether the health check of this node has enough results, after it was awaited for this long. Failures
+    /// of the start are discarded.
+    pub(super) fn has_health_checks(&mut self, node: NodeId, waited: Duration) -> bool {
+        let is_late = waited >= self.warm_up_timeout;
+        let Some(errors) = &mut self.errors else { return true };
+        match errors.review_health_check(node, is_late) {
+            Some(Review::Stands) => true,
+            Some(Review::BeginsAgain) => {
+                self.signals.forget(|signal| *signal == Signal::Health(node));
+                false
             }
-            is_suspicious(results) && elapsed < START_TIME
-                || has_too_many_errors(attempts.tally()) && has_time
-        };
-        if !stays_provisional {
-            self.continue_as(Sampling::Open);
+            None => false,
         }
     }
 }

@@ -1,7 +1,9 @@
 use rashomon_core::ReasonKind::{Aborted, Throttled, TimedOut, Unavailable};
 
+use rashomon_verdict::recovery::{Share, Tally};
+
 use super::*;
-use crate::interpreter::fixtures::{KILLS, NO_FAULTS, TIMEOUTS, at, frozen, program, read, write};
+use crate::interpreter::fixtures::{KILLS, TIMEOUTS, at, frozen, program, read, write};
 
 const N1: NodeId = NodeId(1);
 const N2: NodeId = NodeId(2);
@@ -21,12 +23,9 @@ fn sample(baseline: &mut Baseline, requests: impl IntoIterator<Item = Completed>
     for request in requests {
         let at_node = Signal::OperationAt(request.open.invocation.f.clone(), request.open.first);
         baseline.writes.observe(&request);
-        baseline.count_attempt(&request, false);
-        baseline.add_sample(Signal::Requests, request.result);
-        baseline.add_sample(at_node, SampleResult::of(request.answered == Some(request.open.first)));
-        if baseline.is_due_for_review() {
-            baseline.review(request.op.time);
-        }
+        let mut samples = vec![(at_node, SampleResult::of(request.answered == Some(request.open.first)))];
+        samples.extend(baseline.result_of(&request, false).map(|result| (Signal::Requests, result)));
+        baseline.add_request(&request, samples, false);
     }
 }
 
@@ -44,6 +43,13 @@ fn in_stall(request: Completed) -> Completed {
     Completed { has_stalled: true, ..request }
 }
 
+/// The requests that count towards the verdict.
+fn stored(baseline: &Baseline) -> Tally {
+    let mut record = Record::default();
+    baseline.store(&mut record);
+    record.baseline
+}
+
 #[test]
 fn a_baseline_needs_a_hundred_requests() {
     let mut baseline = before_faults();
@@ -55,13 +61,12 @@ fn a_baseline_needs_a_hundred_requests() {
 }
 
 #[test]
-fn a_complete_baseline_grows_only_if_a_fault_will_end_it() {
-    for (fields, total, errors) in [(KILLS, 150, 50), (NO_FAULTS, 100, 0)] {
-        let mut baseline = open(fields, ActiveClock::default());
-        sample(&mut baseline, writes(150, 0, |number| number > 100));
-        assert_eq!(baseline.errors(), Tally { total, errors });
-        assert_eq!(baseline.signals().of(&Signal::Requests), Tally { total, errors });
-    }
+fn later_errors_count_for_the_verdict_but_allow_nothing() {
+    let mut baseline = before_faults();
+    sample(&mut baseline, writes(150, 0, |number| number > 100));
+    assert_eq!(stored(&baseline), Tally { total: 150, errors: 50 });
+    assert_eq!(baseline.signals().of(&Signal::Requests), Tally { total: 100, errors: 0 });
+    assert_eq!(baseline.expected_errors().0, Share::percent(2));
 }
 
 #[test]
@@ -69,62 +74,49 @@ fn a_baseline_begins_again_after_errors_of_the_start_even_if_retries_hide_them()
     let errors: [fn() -> Completed; 2] =
         [|| write(0).failing(TimedOut), || Completed { answered: Some(N2), ..write(0) }];
     for error in errors {
-        let mut baseline = before_faults();
-        for restarts in 1..=2 {
-            sample(&mut baseline, (0..30).map(|_| error()).chain(successes(70)));
-            // A throttled request is no sample, so it must not get the empty baseline accepted.
-            sample(&mut baseline, [write(0).failing(Throttled)]);
-            assert!(baseline.is_provisional());
-            assert_eq!((baseline.restarts(), baseline.signals().requests()), (restarts, 0));
-        }
-    }
-}
-
-#[test]
-fn some_errors_get_ten_seconds_to_become_rarer_and_many_get_the_whole_timeout() {
-    for (one_in, limit) in [(20, 10_000), (3, 20_000)] {
-        for (millis, is_complete) in [(limit - 1, false), (limit, true)] {
+        for (count, restarts) in [(2, 0), (3, 1)] {
             let mut baseline = before_faults();
-            sample(&mut baseline, writes(100, millis, |number| number.is_multiple_of(one_in)));
-            assert_eq!(baseline.is_complete(), is_complete, "one in {one_in} at {millis} ms");
+            sample(&mut baseline, (0..count).map(|_| error()).chain(successes(100 - count)));
+            assert_eq!((baseline.restarts(), baseline.is_complete()), (restarts, restarts == 0));
+            sample(&mut baseline, successes(100));
+            assert!(baseline.is_complete());
         }
     }
 }
 
 #[test]
-fn a_baseline_begins_again_twice_because_of_stalls_and_is_then_distrusted() {
-    for (stalls, restarts, is_distrusted) in [(1, 1, false), (2, 2, false), (3, 2, true)] {
-        let mut baseline = before_faults();
-        for _ in 0..stalls {
-            sample(&mut baseline, [in_stall(write(0).failing(TimedOut))]);
-            assert!(baseline.has_stalled(), "a run may end before the review");
-            sample(&mut baseline, successes(99));
-        }
-        sample(&mut baseline, writes(100, 0, |number| number == 50));
-        assert!(baseline.is_complete());
-        assert_eq!((baseline.restarts(), baseline.has_stalled()), (restarts, is_distrusted));
-    }
-}
-
-#[test]
-fn a_stall_does_not_matter_to_a_success_or_to_the_refusal_of_a_follower() {
-    for request in [write(0), write(0).on(N2).failing(Unavailable)] {
-        let mut baseline = before_faults();
-        sample(&mut baseline, successes(50).chain([in_stall(request)]));
-        assert!(!baseline.has_stalled());
-        sample(&mut baseline, successes(49));
-        assert!(baseline.is_complete());
-    }
-}
-
-#[test]
-fn an_error_in_a_stall_ends_a_baseline_that_stands() {
+fn each_further_round_is_twice_as_long_and_a_late_one_stands() {
     let mut baseline = before_faults();
-    sample(&mut baseline, successes(100));
-    assert!(!baseline.has_ended_with_requests());
-    sample(&mut baseline, [in_stall(write(0).failing(TimedOut)), write(0).failing(TimedOut)]);
-    assert!(baseline.has_ended_with_requests() && !baseline.has_stalled());
-    assert_eq!(baseline.errors(), Tally { total: 100, errors: 0 });
+    // The start may take 20 s.
+    for (count, millis) in [(100, 1_000), (100, 9_999), (200, 10_000), (400, 18_000)] {
+        assert!(baseline.is_provisional());
+        sample(&mut baseline, writes(count, millis, |number| number.is_multiple_of(5)));
+    }
+    assert!(baseline.is_complete());
+    assert_eq!(stored(&baseline), Tally { total: 400, errors: 80 });
+    assert_eq!(baseline.expected_errors().0, Share::percent(22));
+}
+
+#[test]
+fn the_file_says_how_many_errors_are_healthy() {
+    let plan = program("set", &format!("{TIMEOUTS}\nexpected-errors = '20%'"), KILLS);
+    let mut baseline = Baseline::new(&plan, ActiveClock::default());
+    baseline.open(Time::ZERO);
+    sample(&mut baseline, writes(100, 0, |number| number.is_multiple_of(5)));
+    assert!(baseline.is_complete());
+    assert_eq!(baseline.expected_errors().0, Share::percent(20));
+}
+
+#[test]
+fn errors_in_stalls_count_only_during_the_start() {
+    let stalled = || (0..20).map(|_| in_stall(write(0).failing(TimedOut)));
+    let mut starting = before_faults();
+    sample(&mut starting, successes(50).chain(stalled()));
+    assert_eq!(starting.close(), [Incident::StalledBaseline]);
+
+    let mut started = before_faults();
+    sample(&mut started, successes(100).chain(stalled()));
+    assert_eq!((started.close(), stored(&started)), (Vec::new(), Tally { total: 100, errors: 0 }));
 }
 
 #[test]
@@ -132,7 +124,35 @@ fn errors_long_after_a_standstill_make_a_baseline_distrusted() {
     for has_error in [false, true] {
         let mut baseline = open(KILLS, frozen(1_000..3_000));
         sample(&mut baseline, writes(100, 15_000, |number| has_error && number == 50));
-        assert_eq!(baseline.has_stalled(), has_error);
+        assert_eq!(baseline.close().contains(&Incident::StalledBaseline), has_error);
+    }
+}
+
+#[test]
+fn a_health_check_that_has_failed_must_pass_ten_times() {
+    // Returns the number of checks that the start has taken, and whether the verdict can still be valid.
+    let run = |fails: fn(u64) -> bool| {
+        let mut baseline = before_faults();
+        let checks = (1..).find(|count| {
+            baseline.add_health_check(N1, &if fails(*count) { Err("503".into()) } else { Ok(()) }, false);
+            baseline.has_health_checks(N1, Duration::from_millis(500 * count))
+        });
+        (checks.unwrap(), baseline.close().is_empty())
+    };
+    assert_eq!(run(|_| false), (1, true));
+    assert_eq!(run(|count| count <= 3), (20, true));
+    assert_eq!(run(|count| count % 2 == 1), (40, false));
+}
+
+#[test]
+fn any_node_may_refuse_an_operation_that_a_follower_has_refused() {
+    for has_followers in [false, true] {
+        let mut baseline = before_faults();
+        let second = write(0).on(N2);
+        let second = if has_followers { second.failing(Unavailable) } else { second };
+        sample(&mut baseline, successes(99).chain([second]));
+        let is_error = |kind| baseline.result_of(&write(0).failing(kind), false).is_some();
+        assert_eq!([TimedOut, Unavailable].map(is_error), [true, !has_followers]);
     }
 }
 
@@ -150,7 +170,7 @@ fn what_a_healthy_program_may_refuse_is_no_error_of_the_baseline() {
         let case = format!("{:?} {:?}", request.open.invocation, request.failure);
         let mut baseline = before_faults();
         sample(&mut baseline, [write(0), request]);
-        assert_eq!(baseline.errors().errors, errors, "{case}");
+        assert_eq!(stored(&baseline).errors, errors, "{case}");
     }
 }
 
@@ -197,6 +217,6 @@ fn a_key_is_unwritten_until_a_write_to_it_is_acknowledged() {
 #[test]
 fn a_baseline_without_requests_shows_nothing() {
     let mut baseline = before_faults();
-    baseline.close();
+    assert_eq!(baseline.close(), []);
     assert!(!baseline.has_ended_with_requests());
 }

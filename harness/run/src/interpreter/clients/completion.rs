@@ -49,6 +49,16 @@ impl Completed {
         self.open.hidden_error.as_ref().map(|reason| reason.kind).or(self.failure)
     }
 
+    /// Whether too much load may explain its first error.
+    pub(crate) fn may_be_overload(&self) -> bool {
+        self.first_failure().is_some_and(|kind| kind.is_refusal() || kind == ReasonKind::TimedOut)
+    }
+
+    /// The text of its error, even if a retry has succeeded.
+    pub(crate) fn error_text(&self) -> Option<&String> {
+        self.op.error.as_ref().or(self.open.hidden_error.as_ref().map(|reason| &reason.text))
+    }
+
     /// Whether the operation has taken less than half of its timeout.
     pub(crate) fn is_fast(&self) -> bool {
         self.duration < self.timeout / 2

@@ -4,20 +4,24 @@
 //! into *rounds*. Most rounds have a random mix, with bursts or without pauses, and the others have the usual
 //! one.
 //!
-//! A recovery is compared with the baseline, so both must see the same requests. The usual mix therefore
-//! replaces that of the round whenever one of them is being measured, and only its requests are samples.
+//! The usual mix replaces that of the round whenever the baseline or a recovery is being measured, and only its
+//! requests are their samples.
 //!
 //! A random mix must not overload a program. It gets more clients only while they are answered quickly, and
-//! an error ends it. If that error outlasts the mix, such arrivals do not come again.
+//! a refusal or a timeout ends it. If that outlasts the mix, such arrivals do not come again. Other errors are
+//! [the program's own](super::mix_errors).
 
 use std::time::Duration;
 
 use rashomon_core::generator::{Arrivals, Mix, MixOption};
-use rashomon_core::{ReasonKind, Rng, Time};
+use rashomon_core::{Rng, Time};
 use rashomon_plan::Plan;
 use rashomon_results::MixSpan;
+use rashomon_verdict::recovery::SampleResult;
 
 use super::Completed;
+use super::mix_errors::MixErrors;
+use super::overload::Overload;
 
 /// The length of a round.
 const ROUND: Duration = Duration::from_secs(2);
@@ -62,6 +66,8 @@ pub(crate) struct Mixer<'a> {
     fastest: Arrivals,
     /// The arrivals of the mix that an error has just ended, and when.
     failed: Option<(Arrivals, Time)>,
+    pub(crate) overload: Overload,
+    pub(crate) errors: MixErrors,
 }
 
 #[derive(Default)]
@@ -89,6 +95,8 @@ impl<'a> Mixer<'a> {
             quick_answers: 0,
             unpaced_requests: 0,
             failed: None,
+            overload: Overload::default(),
+            errors: MixErrors::new(),
         }
     }
 
@@ -132,6 +140,9 @@ impl<'a> Mixer<'a> {
     }
 
     fn begin_round(&mut self, start: Time, now: Time) -> Round {
+        if let Some(mix) = self.errors.end_round() {
+            return Round { mix, until: now + ROUND, requests: 0 };
+        }
         let Some(recorded) = &self.plan.mixes.recorded else {
             return Round { mix: self.draw(), until: now + ROUND, requests: 0 };
         };
@@ -169,11 +180,24 @@ impl<'a> Mixer<'a> {
         }
     }
 
-    /// Adapts the load to the result of a request.
-    pub(crate) fn observe(&mut self, completed: &Completed) {
-        // Requests that race have conflicts, which say nothing about the load.
-        let has_failed = completed.result_without_retries().is_error()
-            && completed.first_failure() != Some(ReasonKind::Aborted);
+    /// Adapts the load to a request, which counts with this `result` towards the share of errors.
+    pub(crate) fn observe(&mut self, completed: &Completed, result: Option<SampleResult>) {
+        let is_error = result.is_some_and(SampleResult::is_error);
+        let is_healthy = self.situation == Situation::Healthy;
+        // Only a program can declare its errors, and gets a control run. For other systems, each error just ends
+        // the mix.
+        let is_followed_up = is_healthy && self.plan.system.kind.is_program();
+        let may_be_ours = completed.may_be_overload() || completed.has_stalled || self.overload.lasts();
+        let has_failed = is_error && (may_be_ours || !is_followed_up);
+        if has_failed && is_followed_up && completed.open.is_varied {
+            self.overload.begin(completed.op.time);
+        }
+        self.overload.observe(completed);
+        if let Some(result) = result.filter(|_| is_followed_up && !has_failed)
+            && self.errors.observe(self.round.mix, completed, result)
+        {
+            self.round = Round { until: completed.op.time + ROUND, ..Round::default() };
+        }
         if !completed.open.is_varied {
             // The mix has used up a rate limit, opened a circuit breaker or filled a queue.
             if let Some((arrivals, _)) = self.failed.take_if(|(_, time)| completed.open.invoked >= *time)
@@ -189,7 +213,7 @@ impl<'a> Mixer<'a> {
             self.round.requests += 1;
             self.unpaced_requests += 1;
         }
-        if has_failed && self.situation == Situation::Healthy {
+        if has_failed && is_healthy {
             if !self.round.mix.is_empty() {
                 self.failed = Some((self.current.arrivals(), completed.op.time));
             }

@@ -6,6 +6,8 @@ pub(super) mod router;
 mod requests;
 mod completion;
 mod mixer;
+mod mix_errors;
+mod overload;
 pub(super) mod backoff;
 pub(super) mod throttle;
 

@@ -115,6 +115,7 @@ impl Clients<'_> {
                 ReasonKind::Unavailable
                 | ReasonKind::Indeterminate
                 | ReasonKind::TimedOut
+                | ReasonKind::Overloaded
                 | ReasonKind::Unsent
                 | ReasonKind::Rejected
                 | ReasonKind::BeyondLimit
@@ -181,16 +182,10 @@ impl Clients<'_> {
         }
     }
 
-    /// What an operation of the workload shows about each signal.
+    /// What an operation of the workload shows about each signal, apart from the share of errors.
     pub(crate) fn samples(&self, completed: &Completed) -> Vec<(Signal, SampleResult)> {
         let &Completed { ref open, answered, is_success, result, .. } = completed;
-        let mut samples = vec![
-            (Signal::Requests, completed.result_without_retries()),
-            (Signal::Operation(open.invocation.f.clone()), result),
-        ];
-        if self.plan.system.kind.is_black_box() {
-            samples.extend(samples_by_error(completed));
-        }
+        let mut samples = vec![(Signal::Operation(open.invocation.f.clone()), result)];
         // An abort does not say which node has answered. A pinned `ack` follows its `receive` to the leader,
         // so it does not show that every node executes it.
         let follows = !open.is_read && !open.is_write && self.workload().is_pinned(&open.invocation);
@@ -211,12 +206,4 @@ impl Clients<'_> {
         }
         samples
     }
-}
-
-/// One sample for each kind of error, which fails only if the request has had that error.
-fn samples_by_error(completed: &Completed) -> impl Iterator<Item = (Signal, SampleResult)> {
-    let failure = completed.first_failure().filter(|_| completed.result_without_retries().is_error());
-    ReasonKind::ERRORS
-        .into_iter()
-        .map(move |kind| (Signal::Errors(kind), SampleResult::of(failure != Some(kind))))
 }

@@ -174,7 +174,11 @@ impl Interpreter<'_> {
         if let Some(overlap) = &mut self.main_phase.overlap {
             self.clients.count_overlap(completed, overlap);
         }
-        self.clients.mixer.observe(completed);
+        if self.plan.changes_mix() {
+            self.clients.mixer.errors.expected = self.baseline.expected_errors();
+            self.clients.mixer.observe(completed, self.result_of(completed));
+            self.reporter.refuses_since = self.clients.mixer.overload.refusing_since();
+        }
         if self.policy.is_by_hand {
             self.clients.adopt_key(completed);
         }

@@ -15,8 +15,9 @@ use rashomon_nemesis::{Attempt, FaultCommand, FaultScheduler, planned};
 use rashomon_plan::Plan;
 use rashomon_results::Ended;
 use rashomon_verdict::recovery::RecoveryFacts;
+use rashomon_verdict::thresholds::LONG_RECOVERY;
 use rashomon_verdict::thresholds::MAX_REPLICA_LAG;
-use rashomon_verdict::{Failure, Incident, OtherCause};
+use rashomon_verdict::{Failure, Incident, InjectedFault, OtherCause};
 use rashomon_workloads::Workload;
 
 use super::Interpreter;
@@ -26,6 +27,7 @@ use crate::interpreter::clients::Request;
 use crate::interpreter::health::RECOVERY;
 use crate::interpreter::health::selectors::check_usable;
 use crate::interpreter::policy::Policy;
+use crate::interpreter::record::reporter::{Reporter, RunSoFar};
 use crate::interpreter::recovery::Status;
 use crate::interpreter::{Completed, Fallible, Halt, Load, Report, Step, TICK};
 
@@ -362,8 +364,49 @@ impl<'a> Interpreter<'a> {
         self.reporter.add(self.world.now(), report);
     }
 
+    /// Says what the run is about to wait for, if that can take long in real time.
+    pub(crate) fn announce_wait(&mut self, what: &str, at_most: Duration) {
+        if at_most >= LONG_RECOVERY && self.reporter.clock.measures_stalls() {
+            self.report(Report::Waiting(format!("{what}, for at most {} s", at_most.as_secs())));
+        }
+    }
+
     pub(crate) fn incident(&mut self, incident: Incident) {
         self.reporter.incident(self.world.now(), incident);
+    }
+
+    pub(super) fn fail(&mut self, check: &str, failure: Failure) {
+        let (reporter, run) = self.reporter_and_run();
+        reporter.report(&run, check, failure);
+    }
+
+    /// Reports the result of a check. `Ok` holds its summary.
+    pub(super) fn conclude(&mut self, check: &str, result: Step<String>) -> Fallible {
+        let (reporter, run) = self.reporter_and_run();
+        reporter.conclude(&run, check, result)
+    }
+
+    /// Whether a `[[known]]` entry may accept this anomaly after the faults so far. `None` stands for any.
+    pub(super) fn may_be_known(&self, anomaly: Option<&str>) -> bool {
+        self.reporter.may_be_known(self.faults.injected(), anomaly)
+    }
+
+    pub(super) fn reporter_and_run(&mut self) -> (&mut Reporter<'a>, RunSoFar<'_>) {
+        let run = self.so_far(self.world, self.faults.injected());
+        (&mut self.reporter, run)
+    }
+
+    /// The result borrows only `world` and `faults`, so that the reporter can change meanwhile.
+    pub(super) fn so_far<'r>(&self, world: &'r dyn World, faults: &'r [InjectedFault]) -> RunSoFar<'r> {
+        RunSoFar {
+            world,
+            faults,
+            stalls: self.stalls(),
+            start: self.main_phase.start(),
+            has_operations: self.history.invocations() > 0,
+            first_ok: self.history.first_success(),
+            has_baseline: self.baseline.has_ended_with_requests(),
+        }
     }
 
     /// Adds the samples of a check to the files of the run, for its report.
@@ -498,6 +541,19 @@ impl<'a> Interpreter<'a> {
     /// The number of leader changes so far. `None` for a system without leaders.
     pub(crate) fn leader_changes(&self) -> Option<u64> {
         self.faults.leader_changes()
+    }
+
+    /// When the last fault of a program was healed, if no check has passed since. All checks at the end of the
+    /// run then share one deadline, which counts from that time.
+    pub(crate) fn unchecked_healing(&self) -> Option<Time> {
+        self.faults
+            .calm_since()
+            .filter(|_| self.policy.has_one_deadline && self.recovery.has_unchecked_fault())
+    }
+
+    /// When an operation in the history has last succeeded.
+    pub(crate) fn last_success(&self) -> Option<Time> {
+        self.history.last_success()
     }
 
     /// When the last message delayed by a healed fault arrives, or now if later. Recovery deadlines start

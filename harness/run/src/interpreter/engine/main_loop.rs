@@ -6,23 +6,25 @@ use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use rashomon_core::generator::{Invocation, Next};
-use rashomon_core::recovery::{SampleResult, Signal};
 use rashomon_core::{
     Anomaly, AnyProbe, Class, Deadline, Event as WorldEvent, Fallback, NodeId, ProbeKind, ProcessExit, Time,
 };
 use rashomon_nemesis::{Observation, TrialState};
 use rashomon_results::Ended;
-use rashomon_verdict::{DeadlineKind, Failure, Incident, RECOVERY_CHECK, Symptom};
+use rashomon_verdict::{DeadlineKind, Failure, Incident, RECOVERY_CHECK, Symptom, starvation};
 
 use super::Interpreter;
 use crate::interpreter::capabilities::start_health_checks;
 use crate::interpreter::clients::{Request, Situation};
 use crate::interpreter::policy::Insight;
 use crate::interpreter::{Completed, Fallible, Halt, Step, TICK, Watcher};
-use crate::progress::{Event, NodeStates};
+use crate::progress::{Event, NodeStates, Phase};
 
 /// After this long, the run prints what it is waiting for.
 const LONG_WAIT: Duration = Duration::from_secs(10);
+
+/// Stalls may make any run this much longer, or as long again as its time limit.
+const MAX_STALLS: Duration = Duration::from_mins(30);
 
 /// An exit within this time after a restarted process became ready counts as a failed restart, unless it has
 /// served a request. A process may look ready while it still reads its files.
@@ -48,9 +50,10 @@ impl Interpreter<'_> {
             if self.faults.scheduler.is(TrialState::AtRecoveryCheck) && !self.faults.is_stopped() {
                 self.check_can_continue()?;
                 self.check_between_trials()?;
-            } else if self.is_timed_check_due() {
+            }
+            if self.is_check_due() {
                 self.check_can_continue()?;
-                self.check_between_timed_faults()?;
+                self.check_between_faults()?;
             }
             if self.step(end, watcher)?.is_break() {
                 return Ok(());
@@ -115,8 +118,6 @@ impl Interpreter<'_> {
         };
         self.clients.update_mix(now, situation);
         if self.clients.mixer.is_varied() {
-            // The errors that a mix provokes may outlast it, and must not raise what a recovery may have.
-            self.close_baseline();
             self.services.close_baseline();
         } else if self.clients.mixer.clients() < self.plan.concurrency && !self.clients.is_exhausted() {
             self.release_clients(self.clients.mixer.clients());
@@ -145,10 +146,32 @@ impl Interpreter<'_> {
 
     /// Fails after Ctrl-C, and once the run has no time left.
     pub(super) fn check_interruption(&self) -> Step {
-        if self.interrupted.load(Ordering::Relaxed) {
+        if self.pacing.interrupted.load(Ordering::Relaxed) {
             return Err(Halt::Ended(Ended::Interrupted));
         }
         self.check_budget()
+    }
+
+    /// Fails if the run must end without its checks: it has stalled for too long, or has had no time to
+    /// begin.
+    pub(super) fn check_budget(&self) -> Step {
+        if self.has_stalled_too_long() {
+            Err(Halt::Ended(Ended::Stalled))
+        } else if self.reporter.ended() == Ended::Budget
+            || self.reporter.phase() == Phase::WarmingUp && self.is_over_budget()
+        {
+            Err(Halt::Ended(Ended::Budget))
+        } else {
+            Ok(())
+        }
+    }
+
+    /// The checks of a starved run get no time beyond the budget. Their failure would be no evidence.
+    pub(super) fn has_stalled_too_long(&self) -> bool {
+        let stalls = self.stalls();
+        self.reporter.ended() == Ended::Stalled
+            || stalls.total() > MAX_STALLS.max(self.plan.time_limit) && !self.policy.is_by_hand
+            || self.is_over_budget() && starvation::is_starved(&stalls, Time::ZERO..self.now())
     }
 
     /// Waits for an event, and handles it and all others that are available.
@@ -243,7 +266,11 @@ impl Interpreter<'_> {
                     result.is_err(),
                     self.faults.injected(),
                 );
-                self.baseline.add_sample(Signal::Health(node), SampleResult::of(result.is_ok()));
+                // A program may fail its check under a load that it refuses.
+                if !self.clients.mixer.is_varied() && !self.clients.mixer.overload.lasts() {
+                    let has_stalled = starvation::may_explain(&self.stalls(), started..self.now());
+                    self.baseline.add_health_check(node, &result, has_stalled);
+                }
                 self.recovery.observe_health(node, started, result);
             }
             WorldEvent::NotReady { node, report } => {
@@ -325,7 +352,8 @@ impl Interpreter<'_> {
         anomaly.details.insert("is_restarting".to_owned(), is_restarting.into());
         anomaly.details.insert("node".to_owned(), node.to_string().into());
         let progress = self.clients.backlog().map(|backlog| backlog.progress());
-        let exit = ProcessExit { jobs: self.services.jobs_done(exit, progress), ..exit.clone() };
+        let jobs = self.services.jobs_done(exit, progress);
+        let exit = ProcessExit { jobs, last_success: self.last_success(), ..exit.clone() };
         if !exit.is_planned() {
             self.clients.workload_mut().observe_crash();
         }

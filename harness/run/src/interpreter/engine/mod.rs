@@ -1,15 +1,15 @@
-//! The [`Interpreter`], and how it is put together. Only the files of this folder see its fields.
+//! The [`Interpreter`]: how it is put together from its parts, and how they make the [`Record`] at the end.
+//! Only the files of this folder see its fields.
+//!
+//! No record exists before the run has ended, so none can decide how the run goes on.
 
 mod main_loop;
 mod calls;
 mod nemesis;
-mod budget;
 mod recovery;
 mod losses;
-mod failures;
 mod user_tests;
 mod phases;
-mod finish;
 mod warm_up;
 mod measured;
 pub(super) mod interface;
@@ -20,14 +20,15 @@ mod tests;
 use std::sync::atomic::AtomicBool;
 use std::sync::mpsc::Receiver;
 
-use rashomon_core::{AnyProbe, Invariant, NodeId, Roles, Time, World};
+use rashomon_core::{AnyProbe, FaultKind, Invariant, NodeId, Roles, Time, World};
 use rashomon_nemesis::{FaultCommand, FaultScheduler, Timeouts};
-use rashomon_plan::Plan;
-use rashomon_verdict::Rules;
+use rashomon_plan::{Plan, Random};
+use rashomon_results::{Ended, Note, NoteKind};
+use rashomon_verdict::{Incident, Record, Rules};
 use rashomon_workloads::Workload;
 
-use super::Sink;
 use super::baseline::Baseline;
+use super::capabilities::{delivered, silent_connections};
 use super::clients::Clients;
 use super::faults::Faults;
 use super::main_phase::MainPhase;
@@ -40,27 +41,26 @@ use super::record::reporter::Reporter;
 use super::recovery::Recovery;
 use super::services::Services;
 use super::user_tests::Suite;
+use super::{InterpreterError, Sink};
+use crate::budget::fixed_length;
 use crate::progress::Observer;
 use crate::{SearchRun, TimeBudget};
-use finish::FinalPhase;
 
 /// Runs one plan.
 pub(crate) struct Interpreter<'a> {
     world: &'a mut dyn World,
     plan: &'a Plan,
     policy: Policy<'a>,
-    interrupted: &'a AtomicBool,
     history: HistoryLog<'a>,
     reporter: Reporter<'a>,
     clients: Clients<'a>,
     main_phase: MainPhase,
-    final_phase: FinalPhase,
     faults: Faults,
     baseline: Baseline,
     recovery: Recovery<'a>,
     /// `None` if the system has no `[tests]`, and while the suite is driving the run.
     tests: Option<Suite<'a>>,
-    pacing: Pacing,
+    pacing: Pacing<'a>,
     services: Services<'a>,
     observation: SystemView,
     measurement: Instruments<'a>,
@@ -125,11 +125,9 @@ impl<'a> Interpreter<'a> {
         Interpreter {
             plan,
             policy: Policy::new(plan, options.is_by_hand),
-            interrupted,
             reporter: Reporter::new(plan, observer, clock.clone(), options.rules),
             clients: Clients::new(plan, workload, &nodes, roles.clone(), options.replaying, clock.clone()),
             main_phase: MainPhase::new(plan, clock.clone()),
-            final_phase: FinalPhase::default(),
             baseline: Baseline::new(plan, clock.clone()),
             recovery: Recovery::new(
                 plan,
@@ -139,7 +137,7 @@ impl<'a> Interpreter<'a> {
                 clock.clone(),
             ),
             tests: Suite::new(plan),
-            pacing: Pacing::new(options.budget, options.search, world.now().since(Time::ZERO)),
+            pacing: Pacing::new(options.budget, options.search, world.now().since(Time::ZERO), interrupted),
             services: Services::new(plan, &nodes, roles.clone(), clock),
             observation: SystemView::new(plan, options.invariants),
             measurement: Instruments::new(plan, &nodes, options.stand_in),
@@ -147,5 +145,103 @@ impl<'a> Interpreter<'a> {
             history: HistoryLog::new(sink),
             world,
         }
+    }
+
+    /// Collects the record from the parts. `failure` is the error of the harness that has ended the run.
+    fn finish(mut self, failure: Option<&InterpreterError>) -> Record {
+        let now = self.now();
+        let trials = self.faults.scheduler.trial_report();
+        if let Some(error) = failure {
+            self.reporter.silent_incident(now, Incident::HarnessFailed { error: error.to_string() });
+            self.reporter.end(Ended::Failed);
+            self.faults.count_unhealed();
+        } else if self.reporter.ended() == Ended::TimeLimit {
+            if self.pacing.is_out_of_time || trials.has_dropped_kinds {
+                self.reporter.end(Ended::Budget);
+            } else if self.faults.has_none_left() {
+                self.reporter.end(Ended::FaultsDone);
+            }
+        }
+        let beyond_promises = self.beyond_promises();
+        let budget_notes = self.report_budget();
+        let missing_kinds = self.missing_kinds();
+        let has_tested = !self.main_phase.length().is_zero();
+        let has_violation = self.reporter.observer.has_violation();
+
+        let mut record = self.history.into_record();
+        self.reporter.finish(&mut record);
+        self.main_phase.finish(&mut record);
+        self.recovery.log.finish(&mut record);
+        self.measurement.finish(now, &mut record);
+        self.baseline.store(&mut record);
+        self.faults.store(&mut record);
+        record.remaining_trials = trials.remaining;
+        record.missing_kinds = missing_kinds;
+        record.silent = silent_connections(self.world);
+
+        // The verdict shows the notes in this order.
+        record.notes.extend(beyond_promises);
+        record.notes.extend(self.tests.as_ref().and_then(|suite| suite.verify_results().repetitions()));
+        record.note_hung_calls(now, self.baseline.recovery_timeout);
+        if has_tested {
+            self.observation.report(self.plan, &self.faults, has_violation, &mut record);
+        }
+        self.observation.invariants.finish(&mut record);
+        if !trials.postponed.is_empty() {
+            self.services.report_silence(&trials.postponed, &delivered(self.world), &mut record);
+        }
+        record.notes.extend(budget_notes);
+        self.faults.report_points(&mut record);
+        self.services.finish(now, &mut record);
+        record
+    }
+
+    /// The names of the kinds that the user has asked for, and that no run of the search has injected.
+    fn missing_kinds(&self) -> Vec<String> {
+        let injected = self.pacing.share_injections(self.faults.injected());
+        let named = self.plan.nemesis.random().map(Random::named_kinds).unwrap_or_default();
+        named.iter().filter(|kind| !injected.contains(kind)).map(ToString::to_string).collect()
+    }
+
+    /// A note if an experiment has gone beyond what the system promises.
+    fn beyond_promises(&self) -> Option<Note> {
+        let has_wiped_too_many = self.plan.kinds().into_iter().any(FaultKind::wipes_disk)
+            && self.faults.roles.has_too_many_losses();
+        let too_many =
+            || format!("{} does not promise to survive a wipe of these nodes", self.plan.system.name);
+        if let Some(reason) = self.plan.unpromised_fault().or_else(|| has_wiped_too_many.then(too_many)) {
+            return Some(Note::new(
+                NoteKind::BeyondPromises,
+                format!("{reason}. Damage by the fault is no bug"),
+            ));
+        }
+        let reason = self.plan.unpromised_progress().filter(|_| self.plan.is_experiment())?;
+        Some(Note::new(NoteKind::ProgressNotPromised, format!("{reason}. A lack of progress is no bug")))
+    }
+
+    /// Reports if the budget has left a run that has ended no time for faults. Returns notes on what else it
+    /// has left out, and on how much the checks were late.
+    fn report_budget(&mut self) -> Vec<Note> {
+        let now = self.now();
+        let ended = self.reporter.ended();
+        let mut notes = Vec::new();
+        if ended == Ended::Budget {
+            let tested = self.main_phase.length();
+            let has_fault = self.faults.injected().iter().any(|fault| fault.from >= self.main_phase.start());
+            if tested.is_zero() || !has_fault && !self.plan.kinds().is_empty() {
+                let seconds = now.as_secs_f64().ceil() as u64;
+                self.reporter.silent_incident(now, Incident::NoTimeForFaults { seconds });
+            } else if let Some(limit) = fixed_length(self.plan).filter(|limit| tested < *limit) {
+                let tested = tested.as_secs_f64();
+                let text =
+                    format!("the --budget ended the run after {tested:.1} s of its time limit of {limit:?}");
+                notes.push(Note::new(NoteKind::Scope, text));
+            }
+        }
+        if let Some(seconds) = self.pacing.seconds_over().filter(|_| !ended.is_aborted()) {
+            let text = format!("{seconds} s over the --budget, since a recovery check is never cut short");
+            notes.push(Note::new(NoteKind::Budget, text));
+        }
+        notes
     }
 }

@@ -1,17 +1,23 @@
-//! Informs the nemesis, carries out its commands, and records its trials.
+//! Informs the nemesis about the run and its budget, carries out its commands, and records its trials.
 
 use std::time::Duration;
 
 use rashomon_core::{Disruption, Fault, Time};
 use rashomon_nemesis::{FaultCommand, Observation, TrialState};
 use rashomon_plan::Nemesis;
+use rashomon_results::measurement::Recovery;
 use rashomon_verdict::Incident;
 use rashomon_verdict::trials::TrialSpan;
 
 use super::Interpreter;
+use crate::budget::{SHORTEST_TRIAL, final_waits};
 use crate::interpreter::capabilities::{delivered, opened_connections};
-use crate::interpreter::{Fallible, Watcher};
-use crate::progress::Event;
+use crate::interpreter::pacing::{FinalWork, Pace};
+use crate::interpreter::{Fallible, Watcher, health};
+use crate::progress::{Event, Phase};
+
+/// The most by which past stalls lengthen an estimate. A slower run is starved, and ends in time anyway.
+const MAX_SLOWDOWN: f64 = 2.0;
 
 impl Interpreter<'_> {
     /// Carries out the nemesis's commands. `clients` is the watcher of the workload, if that is running.
@@ -127,6 +133,53 @@ impl Interpreter<'_> {
         Ok(())
     }
 
+    /// Sets the deadline of the next trial, or ends the trials if another does not fit into the budget.
+    pub(super) fn pace_trials(&mut self) {
+        let work = self.final_work();
+        let now = self.now();
+        self.pacing.share_injections(self.faults.injected());
+        match self.pacing.pace(now, self.main_phase.start(), &work) {
+            Some(Pace::Continue { time, is_last_run }) => {
+                self.faults.scheduler.observe(now, Observation::TimeLeft(time, is_last_run));
+            }
+            Some(Pace::EndTrials) => self.pacing.is_out_of_time = self.faults.scheduler.end_trials(),
+            None => {}
+        }
+    }
+
+    /// Ends the workload of a run without trials when the final checks need the rest of the budget. A
+    /// measurement keeps its times.
+    pub(super) fn pace_timed_faults(&mut self) {
+        let now = self.now();
+        if self.pacing.is_estimate_due(now)
+            && self.reporter.phase() == Phase::Main
+            && !self.faults.scheduler.has_trials()
+            && !self.faults.is_stopped()
+            && !self.measurement.is_running()
+        {
+            let mut work = self.final_work();
+            if self.recovery.is_after_first_fault() {
+                // The recovery check after the last fault.
+                work.waits += SHORTEST_TRIAL;
+            }
+            self.pacing.is_out_of_time |= !self.pacing.has_time_for_faults(now, &work);
+        }
+    }
+
+    fn final_work(&self) -> FinalWork {
+        let latest = self.recovery.current();
+        let recoveries = self.recovery.log.ended.iter().chain(&latest);
+        let verify = self.tests.as_ref().map(|tests| tests.verify_results().time);
+        let slowdown = self.now().as_secs_f64() / self.elapsed(Time::ZERO).as_secs_f64();
+        FinalWork {
+            recovery: recoveries.filter_map(Recovery::length).max().unwrap_or_default(),
+            has_restarted: self.faults.restarts > 0,
+            reads: health::count_final_reads(self),
+            first_success: self.history.first_success().unwrap_or_default(),
+            waits: final_waits(self.plan).mul_f64(slowdown.min(MAX_SLOWDOWN)) + verify.unwrap_or_default(),
+        }
+    }
+
     /// Requests the membership change that is due, and waits for an event or for the next change.
     pub(super) fn change_membership(&mut self, until: Time, watcher: &mut dyn Watcher) -> Fallible {
         self.faults.membership.act(self.world);
@@ -147,6 +200,7 @@ impl Interpreter<'_> {
                 from: now,
                 until: Time::MAX,
                 has_passed: false,
+                is_cut_short: false,
                 refused: 0,
             };
             self.recovery.log.trials.push(span);

@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use rashomon_core::recovery::Signal;
 use rashomon_core::{FaultKind, NodeId, Point, Scenario};
-use rashomon_nemesis::{FaultCommand, Seen};
+use rashomon_nemesis::{FaultCommand, Seen, TrialState};
 use rashomon_plan::scenarios::{Stage, stage};
 use rashomon_results::{Ended, Note, NoteKind};
 use rashomon_verdict::{CheckResult, DeadlineKind, Failure, Incident, OtherCause, RECOVERY_CHECK, Record};
@@ -93,13 +93,15 @@ impl Interpreter<'_> {
         let result = match (shell, usage) {
             (Some(shell), _) => {
                 scale_timeouts(self.world, self.policy.shell_timeouts);
-                let interrupted = self.interrupted;
+                let interrupted = self.pacing.interrupted;
                 shell.run(self, interrupted)
             }
             (None, Some(usage)) => self.run_measured(start, usage),
             (None, None) => self.run_to_time_limit(),
         };
+        let result = result.and_then(|()| self.resolve_suspicions());
         self.clients.update_mix(self.world.now(), Situation::Measuring);
+        self.clients.mixer.errors.incident().into_iter().for_each(|incident| self.incident(incident));
         self.main_phase.end(self.world.now(), self.clients.mixer.finish());
         for note in self.faults.end_plan() {
             self.report(Report::Note(note));
@@ -135,6 +137,19 @@ impl Interpreter<'_> {
         }
     }
 
+    /// Lets the clients go on beyond the time limit if errors without a fault are neither cleared nor confirmed.
+    fn resolve_suspicions(&mut self) -> Step {
+        let has_suspicion = self.baseline.is_suspicious() || self.clients.mixer.errors.is_open();
+        if !has_suspicion || self.faults.quiet_since().is_none() || self.plan.measure.is_some() {
+            return Ok(());
+        }
+        self.faults.stop();
+        if self.baseline.is_suspicious() {
+            self.gather_requests()?;
+        }
+        self.repeat_suspect_mix()
+    }
+
     /// Checks the recovery that is still under way at the time limit.
     ///
     /// If a script still has an active fault, the final reads come first, since new writes could hide a loss.
@@ -150,6 +165,9 @@ impl Interpreter<'_> {
             return Ok(());
         }
         self.faults.stop();
+        if let Some(trial) = self.recovery.log.trials.last_mut() {
+            trial.is_cut_short = self.faults.scheduler.is(TrialState::Running);
+        }
         self.faults.breakpoints.replace(Vec::new(), self.world)?;
         if self.policy.has_lasting_cluster {
             self.finish_remote_faults()?;
@@ -194,7 +212,7 @@ impl Interpreter<'_> {
         let reads = self.settle_and_read(&[])?;
         // A run that has dropped trials is not complete. If its failure is known, a fresh cluster then runs
         // those trials, so that the known failure hides no other.
-        self.final_phase.is_complete =
+        self.recovery.log.end.is_complete =
             reads.is_ok() && self.check_nodes().is_ok() && !self.faults.has_dropped_trials;
         if let Status::Failed { .. } = self.recovery.status()
             && let Err(Halt::Failed(failure)) = reads
@@ -226,8 +244,9 @@ impl Interpreter<'_> {
     /// result is their number or their failure, after which the run may go on.
     fn settle_and_read(&mut self, down: &[NodeId]) -> Step<Step<usize>> {
         let healed = self.now();
+        self.announce_wait("the system to settle", self.plan.system.settle);
         self.wait(self.plan.system.settle)?;
-        self.final_phase.settle = self.plan.system.settle;
+        self.recovery.log.end.settle = self.plan.system.settle;
         self.reporter.enter(Phase::FinalReads);
         self.close()?;
         if self.policy.throttles_final_reads {
@@ -236,10 +255,10 @@ impl Interpreter<'_> {
         let first = self.history.next_index();
         let reads = self.read_in_rounds(down);
         if reads.is_ok() {
-            self.final_phase.reads = Some(first..self.history.next_index());
+            self.recovery.log.end.reads = Some(first..self.history.next_index());
             // With a backlog, the run has waited for as long as the system made progress.
             if !self.plan.system.settle.is_zero() && self.clients.backlog().is_none() {
-                self.final_phase.settling = Some(healed..self.now());
+                self.recovery.log.end.settling = Some(healed..self.now());
             }
         }
         Ok(reads)
@@ -280,7 +299,7 @@ impl Interpreter<'_> {
         // lag, and requests that timed out may still be queued.
         let may_lag = self.clients.backlog().is_some();
         if may_lag && self.recovery.status() == (Status::Failed { was_starved: true }) {
-            self.final_phase.settling = Some(self.starved_recovery().ok_or(Halt::Reported)?);
+            self.recovery.log.end.settling = Some(self.starved_recovery().ok_or(Halt::Reported)?);
             return Ok(());
         }
         if has_backlog(self) { Err(Halt::Reported) } else { Ok(()) }
@@ -294,6 +313,7 @@ impl Interpreter<'_> {
     /// cannot track as a backlog.
     fn await_silent_connections(&mut self) -> Step {
         let may_have_work = !self.plan.system.settle.is_zero() && self.clients.backlog().is_none();
+        let mut is_first = true;
         while !self.reporter.observer.has_violation()
             && let Some(silent) = silent_connections(self.world).first().filter(|silent| silent.is_awaited)
             && (silent.cause == FaultKind::Blackhole || !self.plan.system.settle.is_zero())
@@ -306,6 +326,11 @@ impl Interpreter<'_> {
                 );
                 self.report(Report::Note(Note::new(NoteKind::SilentConnections, text)));
                 break;
+            }
+            if std::mem::take(&mut is_first) {
+                let what =
+                    format!("{} to notice its silent connection to {}", silent.link.from, silent.link.to);
+                self.announce_wait(&what, self.baseline.recovery_timeout);
             }
             self.wait(Duration::from_millis(250))?;
         }
@@ -320,10 +345,14 @@ impl Interpreter<'_> {
         }
         self.wait(self.calm_from().since(self.world.now()))?;
         let start = self.world.now();
+        if self.policy.warms_up {
+            self.announce_wait("the jobs of the workload to end", timeout * 20);
+        }
         let end = self.run_clients(timeout * 20, &mut ());
         let length = self.elapsed(start);
         let late = |deadline| self.reporter.late(self.world, deadline, length);
-        self.final_phase.closing = Some([DeadlineKind::Timeout(timeout), DeadlineKind::Operation].map(late));
+        self.recovery.log.end.closing =
+            Some([DeadlineKind::Timeout(timeout), DeadlineKind::Operation].map(late));
         match end {
             Err(Halt::Ended(Ended::Complete)) => return Ok(()),
             Ok(()) => {

@@ -5,10 +5,11 @@ use std::ops::Range;
 use std::time::Duration;
 
 use rashomon_core::{FaultId, ReasonKind, Time};
-use rashomon_nemesis::Observation;
+use rashomon_nemesis::{Observation, TrialState};
 use rashomon_results::{Note, NoteKind};
-use rashomon_verdict::recovery::Signal;
 use rashomon_verdict::recovery::{BacklogFacts, Circumstances, Evidence, Outcome, RecoveryFacts};
+use rashomon_verdict::recovery::{SampleResult, Signal};
+use rashomon_verdict::thresholds::LONG_RECOVERY;
 use rashomon_verdict::{DeadlineKind, Incident, Late};
 
 use super::Interpreter;
@@ -49,27 +50,51 @@ impl Interpreter<'_> {
         Ok(())
     }
 
-    /// Whether faults on a timer must wait for a recovery check now. A measurement keeps its times, and a
-    /// node at a breakpoint is blocked until its fault begins.
-    pub(super) fn is_timed_check_due(&self) -> bool {
+    /// Whether the next fault must wait for a recovery check now, since it could repair the system and hide a
+    /// failure. A measurement keeps its times, and a node at a breakpoint is blocked until its fault begins.
+    pub(super) fn is_check_due(&self) -> bool {
         let Interpreter { faults, recovery, .. } = self;
+        if faults.is_stopped() || !recovery.is_enforced() || self.measurement.is_running() {
+            return false;
+        }
         let is_fault_due = faults.next_due().is_some_and(|due| due <= self.now() + TICK);
-        recovery.is_after_first_fault()
-            && !faults.scheduler.has_trials()
-            && !faults.is_stopped()
-            && !self.measurement.is_running()
-            && recovery.needs_timed_check(self.now(), is_fault_due)
+        let has_suspicion = recovery.has_unchecked_stale_reads() || self.clients.mixer.errors.is_open();
+        let is_timed = !faults.scheduler.has_trials();
+        let is_between_faults =
+            faults.quiet_since().is_some() && (is_timed || faults.scheduler.is(TrialState::Idle));
+        (is_fault_due && is_between_faults && has_suspicion
+            || is_timed
+                && recovery.is_after_first_fault()
+                && recovery.needs_timed_check(self.now(), is_fault_due))
             && faults.scheduler.breakpoints().is_empty()
     }
 
-    /// Runs a recovery check while the faults wait. The next one could repair the system and hide a failure.
-    pub(super) fn check_between_timed_faults(&mut self) -> Step {
+    /// Runs a recovery check while the faults wait.
+    pub(super) fn check_between_faults(&mut self) -> Step {
         self.faults.stop();
-        // `verify` runs only while no fault is active.
-        let verify = if self.faults.active_mild_fault().is_some() { Verify::Skip } else { Verify::Due };
-        self.check_recovery(verify)?;
+        if self.recovery.is_in_baseline() && self.recovery.timeline().is_none() {
+            self.open_timeline(Requests::OneOfEach)?;
+        }
+        // `verify` runs only while no fault is active, and a trial has just had it.
+        let has_verify = self.recovery.is_after_first_fault()
+            && !self.faults.scheduler.has_trials()
+            && self.faults.active_mild_fault().is_none();
+        self.check_recovery(if has_verify { Verify::Due } else { Verify::Skip })?;
+        self.repeat_suspect_mix()?;
         self.resume_work()?;
         self.faults.go_on(self.world.now());
+        Ok(())
+    }
+
+    /// Lets the clients run until a mix with too many errors has been repeated.
+    pub(super) fn repeat_suspect_mix(&mut self) -> Step {
+        let end = self.deadline(self.now(), LONG_RECOVERY);
+        while self.clients.mixer.errors.is_open() {
+            if end.has_passed(self.now()) {
+                self.clients.mixer.errors.give_up();
+            }
+            self.run_steps(POLL)?;
+        }
         Ok(())
     }
 
@@ -116,6 +141,9 @@ impl Interpreter<'_> {
             if self.gives_up_on_vanished_record() {
                 return Ok(false);
             }
+            if let Some(text) = self.recovery.announce_wait(self.now()) {
+                self.report(Report::Waiting(text));
+            }
             match self.recovery.advance_check(self.now(), &self.baseline, &mut self.clients) {
                 CheckStep::Next(commands) => self.execute(commands)?,
                 CheckStep::Passed => return Ok(true),
@@ -157,7 +185,6 @@ impl Interpreter<'_> {
                         self.record_recovery(ended)?;
                     }
                 }
-                Command::Warn(text) => self.report(Report::Warning(text)),
             }
         }
         Ok(())
@@ -196,27 +223,30 @@ impl Interpreter<'_> {
         if !self.clients.is_of_workload(completed.open.thread) {
             self.recovery.observe_own_request(completed, &mut self.clients);
         } else if completed.open.is_varied || !is_sampled {
-            // The baseline and a recovery are comparable only under the same mix.
+            // The mixer follows up on the errors in its mixes.
             self.recovery.observe_request(completed, &[], &self.clients);
         } else {
-            let samples = self.clients.samples(completed);
+            let mut samples = self.clients.samples(completed);
+            samples.extend(self.result_of(completed).map(|result| (Signal::Requests, result)));
             self.recovery.observe_request(completed, &samples, &self.clients);
-            self.baseline.count_attempt(completed, self.workload().may_block(&completed.open.invocation));
-            for (signal, result) in samples {
-                self.baseline.add_sample(signal, result);
-            }
-            if self.baseline.is_due_for_review() {
-                self.baseline.review(self.now());
+            let restarts = self.baseline.restarts();
+            self.baseline.add_request(completed, samples, self.clients.mixer.overload.lasts());
+            if self.baseline.restarts() != restarts {
+                self.services.restart_baseline();
             }
         }
     }
 
+    /// See [`Baseline::result_of`](crate::interpreter::baseline::Baseline::result_of).
+    pub(super) fn result_of(&self, completed: &Completed) -> Option<SampleResult> {
+        self.baseline.result_of(completed, self.workload().may_block(&completed.open.invocation))
+    }
+
     /// Ends the samples of the baseline, unless they have ended.
     pub(super) fn close_baseline(&mut self) {
-        if self.baseline.has_stalled() {
-            self.reporter.incident_once(self.now(), Incident::StalledBaseline);
+        for incident in self.baseline.close() {
+            self.incident(incident);
         }
-        self.baseline.close();
     }
 
     /// Records whether the faults have ended, and which nodes are ready.
@@ -250,16 +280,18 @@ impl Interpreter<'_> {
                 );
                 self.reporter.note_once("unchecked-recovery", Note::new(NoteKind::Scope, text));
             }
-            self.open_timeline(Requests::Window)?;
+            self.close_timeline()?;
+            self.recovery.open_timeline(self.now(), Requests::Window, &self.baseline, &mut self.clients);
         }
         self.recovery.observe_injection(id);
         Ok(())
     }
 
-    /// Replaces the open timeline by an empty one.
+    /// Replaces the open timeline by an empty one, for a check.
     pub(super) fn open_timeline(&mut self, requests: Requests) -> Fallible {
         self.close_timeline()?;
-        self.recovery.open_timeline(self.now(), requests, &self.baseline, &mut self.clients);
+        let start = self.unchecked_healing().unwrap_or(self.now());
+        self.recovery.open_timeline(start, requests, &self.baseline, &mut self.clients);
         Ok(())
     }
 

@@ -5,16 +5,14 @@ use std::time::Duration;
 use rashomon_core::{NodeId, Time, WorldError};
 use rashomon_nemesis::FaultCommand;
 use rashomon_plan::{ExternalProgram, Nemesis};
-use rashomon_results::{Note, NoteKind};
-use rashomon_verdict::recovery::{Signal, has_worked};
-use rashomon_verdict::starvation;
+use rashomon_results::NoteKind;
+use rashomon_verdict::Failure;
 use rashomon_verdict::thresholds::{MAX_BASELINE_TIME, SAMPLING_TIME};
-use rashomon_verdict::{Failure, Incident};
 
 use super::Interpreter;
 use crate::interpreter::capabilities::start_health_checks;
 use crate::interpreter::faults::first_start::FirstStarts;
-use crate::interpreter::{Halt, InterpreterError, Report, Step, health, recovery, until};
+use crate::interpreter::{Halt, InterpreterError, Step, health, recovery, until};
 use crate::progress::Phase;
 
 /// Polling interval while nodes start.
@@ -65,7 +63,7 @@ impl Interpreter<'_> {
     }
 
     fn set_up_and_write(&mut self) -> Step {
-        let result = self.world.supervision()?.set_up(self.interrupted);
+        let result = self.world.supervision()?.set_up(self.pacing.interrupted);
         self.check_interruption()?;
         result.map_err(|error| match error {
             WorldError::Node { .. } => InterpreterError::NoService(error.to_string()),
@@ -173,8 +171,7 @@ impl Interpreter<'_> {
         // before the first fault.
         if self.plan.has_clients() && needs_requests && self.plan.input.is_none() {
             self.clients.use_planned_rate();
-            let time = self.plan.time_limit.min(self.pacing.time_to_prepare());
-            self.gather_requests(time.clamp(SAMPLING_TIME, MAX_BASELINE_TIME))?;
+            self.gather_requests()?;
             self.drain(&mut ())?;
             if self.workload().final_reads().first().is_some_and(|read| self.baseline.doubts_fallbacks(read))
             {
@@ -185,8 +182,12 @@ impl Interpreter<'_> {
         self.gather_health_checks()
     }
 
-    /// Runs the clients until the baseline is complete, or for `time` since it last began.
-    fn gather_requests(&mut self, time: Duration) -> Step {
+    /// Runs the clients until the baseline stands. A slow system gets fewer requests in each of its rounds.
+    pub(super) fn gather_requests(&mut self) -> Step {
+        let time =
+            self.plan.time_limit.min(self.pacing.time_to_prepare()).clamp(SAMPLING_TIME, MAX_BASELINE_TIME);
+        let start = self.now();
+        let mut is_announced = false;
         loop {
             let restarts = self.baseline.restarts();
             let has_restarted = |run: &Interpreter<'_>| run.baseline.restarts() != restarts;
@@ -194,30 +195,32 @@ impl Interpreter<'_> {
             if !has_restarted(self) {
                 self.baseline.review(self.now());
             }
-            if has_restarted(self) {
-                self.services.restart_baseline();
-            } else if !self.baseline.is_provisional() {
+            if !self.baseline.is_provisional() {
                 return Ok(());
+            }
+            self.services.restart_baseline();
+            if self.elapsed(start) >= SAMPLING_TIME && !std::mem::replace(&mut is_announced, true) {
+                self.announce_wait(
+                    "the errors of the start to end",
+                    self.baseline.warm_up_timeout / 2 + time * 2,
+                );
             }
         }
     }
 
-    /// Waits until each health check has passed once more since its node got ready.
+    /// Waits until each health check has passed once more since its node got ready, or fails for good.
     fn gather_health_checks(&mut self) -> Step {
         let start = self.now();
+        let mut is_announced = false;
         for node in start_health_checks(self.world) {
-            let signal = Signal::Health(node);
-            while !has_worked(self.baseline.signals().of(&signal))
+            while !self.baseline.has_health_checks(node, self.elapsed(start))
                 && start_health_checks(self.world).contains(&node)
             {
-                if self.baseline.signals().of(&signal).errors > 0 && self.elapsed(start) >= SAMPLING_TIME {
-                    if starvation::may_explain(&self.stalls(), start..self.now()) {
-                        self.reporter.incident_once(self.now(), Incident::StalledBaseline);
-                    }
-                    let text =
-                        format!("the {signal} fails before any fault, so a recovery does not require it");
-                    self.report(Report::Note(Note::new(NoteKind::Scope, text)));
-                    break;
+                if self.elapsed(start) >= SAMPLING_TIME && !std::mem::replace(&mut is_announced, true) {
+                    self.announce_wait(
+                        &format!("the health check of {node} to pass"),
+                        self.baseline.warm_up_timeout,
+                    );
                 }
                 self.wait(recovery::POLL)?;
             }

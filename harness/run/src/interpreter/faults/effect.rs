@@ -51,6 +51,17 @@ impl FailedRequests {
     }
 }
 
+/// Whether a request has failed, or was passed on, because its node had not come back from this fault.
+pub(super) fn has_met_restart(completed: &Completed, fault: &InjectedFault) -> bool {
+    let Completed { open, answered, .. } = completed;
+    let is_unserved = completed.first_failure().is_some_and(|kind| ReasonKind::ERRORS.contains(&kind))
+        || answered.is_some_and(|node| node != open.first);
+    is_unserved
+        && fault.kind.ends_process()
+        && fault.nodes.contains(&open.first)
+        && fault.ready.is_none_or(|ready| open.invoked < ready)
+}
+
 fn is_active(fault: &InjectedFault) -> bool {
     fault.until == Time::MAX
 }
@@ -77,6 +88,26 @@ mod tests {
             }
         }
         requests.cause == Some(faults.last().unwrap().id)
+    }
+
+    #[test]
+    #[cfg(feature = "live")]
+    fn a_request_meets_a_restart_until_the_nodes_are_ready() {
+        use rashomon_core::NodeId;
+
+        use crate::interpreter::fixtures::{at, write};
+
+        let fault = |kind, node| InjectedFault {
+            nodes: vec![NodeId(node)],
+            ready: Some(at(500)),
+            ..InjectedFault::new(kind, at(0))
+        };
+        let refused = |millis| write(0).failing(ReasonKind::Unavailable).at(millis);
+        assert!(has_met_restart(&refused(499), &fault(FaultKind::Kill, 1)));
+        assert!(!has_met_restart(&refused(500), &fault(FaultKind::Kill, 1)));
+        assert!(!has_met_restart(&refused(0), &fault(FaultKind::Kill, 2)));
+        assert!(!has_met_restart(&refused(0), &fault(FaultKind::Clock, 1)));
+        assert!(!has_met_restart(&write(0), &fault(FaultKind::Kill, 1)));
     }
 
     #[test]

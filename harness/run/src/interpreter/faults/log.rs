@@ -8,6 +8,7 @@ use rashomon_results::{Coverage, Note, NoteKind, PointCoverage, ScheduleEntry, U
 use rashomon_verdict::{InjectedFault, MAX_KEPT, Record};
 
 use super::Faults;
+use super::effect::has_met_restart;
 use crate::interpreter::Completed;
 
 #[derive(Default)]
@@ -18,12 +19,13 @@ pub(super) struct FaultLog {
     /// The faults that could not affect all of a node's data.
     untested: Vec<UntestedFault>,
     planned_times: Vec<(FaultId, PlannedTime)>,
+    is_of_program: bool,
 }
 
 impl FaultLog {
     pub(super) fn new(plan: &Plan) -> FaultLog {
         let coverage = plan.kinds().into_iter().map(|kind| (kind, Coverage::new(kind))).collect();
-        FaultLog { coverage, ..FaultLog::default() }
+        FaultLog { coverage, is_of_program: plan.system.kind.is_program(), ..FaultLog::default() }
     }
 }
 
@@ -51,6 +53,16 @@ impl Faults {
     /// Handles the end of a request, which may show the effect of a fault.
     pub(crate) fn observe_completion(&mut self, completed: &Completed) {
         self.failed_requests.observe(completed, &self.log.injected);
+        // A program is healed when its process starts, which may be long before it accepts requests.
+        if let Some(fault) = self.log.injected.last_mut().filter(|fault| !fault.took_effect)
+            && self.log.is_of_program
+            && has_met_restart(completed, fault)
+            && let Some(coverage) = self.log.coverage.get_mut(&fault.kind)
+            && coverage.took_effect < coverage.injected
+        {
+            fault.took_effect = true;
+            coverage.took_effect += 1;
+        }
     }
 
     /// Records when the nodes are ready again after the last fault.

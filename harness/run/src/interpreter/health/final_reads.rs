@@ -244,8 +244,7 @@ fn readers(
             let left = vec![share; passes].concat().into();
             let fallback =
                 if share[0].node.is_some() { Fallback::Always } else { run.baseline().fallback(node) };
-            let mut timeline = Timeline::new(run.calm_from(), limits);
-            timeline.require(Signal::FinalReads(node), Tally::default());
+            let timeline = new_timeline(run, Signal::FinalReads(node), limits);
             readers.insert(
                 run.new_client(node),
                 Reader {
@@ -265,6 +264,21 @@ fn readers(
         }
     }
     readers
+}
+
+/// A timeline for the reads of one client.
+fn new_timeline(run: &Interpreter<'_>, signal: Signal, limits: Limits) -> Timeline {
+    let healed = run.unchecked_healing();
+    let mut timeline = Timeline::new(healed.unwrap_or(run.calm_from()), limits);
+    timeline.require(signal.clone(), Tally::default());
+    // If the reads go on failing until the deadline, they continue the outage of the last fault.
+    if let Some(healed) = healed
+        && run.last_success() < Some(healed)
+        && run.elapsed(healed) < limits.timeout
+    {
+        timeline.add(&signal, healed..healed, SampleResult::Error);
+    }
+    timeline
 }
 
 /// Decides what a reader does after this completion. Returns whether it has finished a key with a

@@ -115,7 +115,12 @@ impl Reader {
         let mut first_error = None;
         while !end.has_passed(run.now()) && !run.has_result() {
             match self.read(run, read)? {
-                Some(ReasonKind::Unavailable | ReasonKind::TimedOut | ReasonKind::Unsent) => {}
+                Some(
+                    ReasonKind::Unavailable
+                    | ReasonKind::Overloaded
+                    | ReasonKind::TimedOut
+                    | ReasonKind::Unsent,
+                ) => {}
                 Some(ReasonKind::Indeterminate | ReasonKind::Throttled) => {
                     if run.elapsed(*first_error.get_or_insert(run.now())) >= MAX_ERROR_TIME {
                         return Ok(true);

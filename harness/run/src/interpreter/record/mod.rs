@@ -43,6 +43,7 @@ pub(super) struct HistoryLog<'a> {
     sink: &'a mut dyn Sink,
     next_index: u64,
     last_flush: Time,
+    last_success: Option<Time>,
     /// Only the figures that follow from the events of clients.
     totals: Totals,
     errors: ErrorTally,
@@ -54,6 +55,7 @@ impl<'a> HistoryLog<'a> {
             sink,
             next_index: 0,
             last_flush: Time::ZERO,
+            last_success: None,
             totals: Totals::default(),
             errors: ErrorTally::default(),
         }
@@ -85,6 +87,7 @@ impl<'a> HistoryLog<'a> {
             Kind::Ok => {
                 totals.ok += 1;
                 totals.first_ok.get_or_insert(op.time);
+                self.last_success = Some(op.time);
             }
             Kind::Fail => totals.fail += 1,
             Kind::Info => totals.info += 1,
@@ -104,6 +107,10 @@ impl<'a> HistoryLog<'a> {
 
     pub(super) fn first_success(&self) -> Option<Time> {
         self.totals.first_ok
+    }
+
+    pub(super) fn last_success(&self) -> Option<Time> {
+        self.last_success
     }
 
     /// Begins the record of a run that has ended.

@@ -31,6 +31,8 @@ pub(crate) enum Report {
     Crash(&'static str, Anomaly),
     /// A message that is shown now, and not kept.
     Warning(String),
+    /// What the run waits for, and for how long at most.
+    Waiting(String),
     Note(Note),
 }
 
@@ -67,6 +69,8 @@ pub(crate) struct Reporter<'a> {
     rules: Option<&'a Rules>,
     guarantees: Guarantees,
     phase: Phase,
+    /// See [`Late::refuses_since`].
+    pub(crate) refuses_since: Option<Time>,
     found: Findings,
     /// The names of the violations that were shown.
     shown: BTreeSet<String>,
@@ -92,6 +96,7 @@ impl<'a> Reporter<'a> {
             rules,
             guarantees: rules.map_or_else(|| Guarantees::of(plan), |rules| rules.guarantees),
             phase: Phase::Starting,
+            refuses_since: None,
             found: Findings::default(),
             shown: BTreeSet::new(),
             noted: BTreeSet::new(),
@@ -204,6 +209,7 @@ impl<'a> Reporter<'a> {
                 Check::add_anomaly(&mut self.found.checks, check, Class::Crash, crash);
             }
             Report::Warning(text) => self.observer.event(&Event::Problem(&text)),
+            Report::Waiting(text) => self.observer.event(&Event::Waiting(&text)),
             Report::Note(note) => self.found.notes.push(note),
         }
     }
@@ -270,6 +276,7 @@ impl<'a> Reporter<'a> {
             until,
             damaged,
             may_refuse,
+            refuses_since: self.refuses_since,
             is_intermittent: false,
             other_cause: None,
             samples: None,
@@ -294,8 +301,9 @@ impl<'a> Reporter<'a> {
         // Merge repeated observations, since a program may exit several times a second. Violations stay
         // separate, because each must be matched with the `[[known]]` entries.
         let used = self.tolerance(run, &observation.symptom);
+        // So do late exits, since the control run must outlast the longest life among them.
         let is_same = |other: &Observation| {
-            used.is_some()
+            used.is_some_and(|(tolerance, _)| tolerance != ToleranceRule::LateExit)
                 && other.anomaly.because == observation.anomaly.because
                 && self.tolerance(run, &other.symptom) == used
         };
@@ -359,7 +367,10 @@ impl<'a> Reporter<'a> {
             (Some(_), _) => true,
             (None, _) => self.goes_on_after(run, &anomaly.name, symptom),
         };
-        if used.is_none_or(|(tolerance, _)| !tolerance.spec().allows) {
+        // A late exit usually turns out to be allowed, so it must not keep the run from any check.
+        let is_allowed =
+            |tolerance: ToleranceRule| tolerance.spec().allows || tolerance == ToleranceRule::LateExit;
+        if used.is_none_or(|(tolerance, _)| !is_allowed(tolerance)) {
             self.found.has_failed = true;
             let text = format!("{}: {}", anomaly.name, anomaly.because);
             let is_violation = used.is_none() && !goes_on;

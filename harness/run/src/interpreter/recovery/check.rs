@@ -10,6 +10,8 @@
 //! If requests, health checks or nodes fail again, `OpenRequests` and `CatchUp` return to `Service`. A failed
 //! recovery ends the timeline, and so the check, in any stage.
 
+use std::time::Duration;
+
 use rand::RngExt;
 use rashomon_core::generator::Invocation;
 use rashomon_core::{ClientConnection, Deadline, Fallback, TestCommand, Time};
@@ -24,13 +26,16 @@ use crate::interpreter::baseline::Baseline;
 use crate::interpreter::clients::{Clients, Request};
 use crate::interpreter::user_tests::WARM_UP_PASSES;
 
+/// How often a long check says what it waits for.
+const ANNOUNCEMENT_INTERVAL: Duration = Duration::from_mins(1);
+
 pub(super) struct Check {
     stage: CheckStage,
     verify: Verify,
     pausing: Pausing,
     began: Time,
-    /// When to warn that the recovery takes long.
-    warning_due: Time,
+    /// When to say what the check waits for.
+    announcement_due: Time,
 }
 
 #[derive(Clone)]
@@ -97,7 +102,7 @@ impl Recovery<'_> {
             verify,
             pausing,
             began: now,
-            warning_due: now + LONG_RECOVERY,
+            announcement_due: now + LONG_RECOVERY,
         });
         self.checked_timeline().restart_wait(now);
     }
@@ -111,6 +116,7 @@ impl Recovery<'_> {
             open.checked = open.timeline.until;
             if has_passed && (open.has(&Signal::Requests) || check.verify != Verify::Skip) {
                 self.status = Status::Recovered;
+                self.is_fault_unchecked = false;
             }
         }
     }
@@ -132,11 +138,11 @@ impl Recovery<'_> {
         CheckStep::Next(match self.check().stage.clone() {
             CheckStage::Service | CheckStage::OpenRequests(_) | CheckStage::CatchUp if is_out_of_service => {
                 self.enter(CheckStage::Service);
-                self.wait(now)
+                vec![Command::Wait(POLL)]
             }
             CheckStage::Service => self.enter(CheckStage::OpenRequests(now)),
             CheckStage::OpenRequests(served) if clients.pool.has_open_request(healed..served) => {
-                self.wait(now)
+                vec![Command::Wait(POLL)]
             }
             CheckStage::OpenRequests(_) if self.check().pausing == Pausing::Never => {
                 self.enter(CheckStage::CatchUp)
@@ -191,10 +197,10 @@ impl Recovery<'_> {
         let Some(open) = &self.open else { return CheckStep::Failed };
         let has_stale_reads = pausing == Pausing::Allowed && self.stale.next().is_some();
         CheckStep::Next(match open.pending() {
-            Some(Signal::FreshReads) => self.repeat_stale_read(now, clients),
+            Some(Signal::FreshReads) => self.repeat_stale_read(clients),
             Some(Signal::Verify) => self.run_verify(now),
-            Some(_) => self.wait(now),
-            None if has_stale_reads && !open.has(&Signal::FreshReads) => self.repeat_stale_read(now, clients),
+            Some(_) => vec![Command::Wait(POLL)],
+            None if has_stale_reads && !open.has(&Signal::FreshReads) => self.repeat_stale_read(clients),
             None if has_stale_reads && open.has(&Signal::Requests) && self.stale.needs_new_write() => {
                 self.stale.observe_catch_up(now);
                 self.checked_timeline().restart_wait(now);
@@ -207,8 +213,8 @@ impl Recovery<'_> {
         })
     }
 
-    fn repeat_stale_read(&mut self, now: Time, clients: &mut Clients<'_>) -> Vec<Command> {
-        let Some(stale) = self.stale.next().cloned() else { return self.wait(now) };
+    fn repeat_stale_read(&mut self, clients: &mut Clients<'_>) -> Vec<Command> {
+        let Some(stale) = self.stale.next().cloned() else { return vec![Command::Wait(POLL)] };
         self.enter(CheckStage::StaleRead(stale.clone()));
         self.repeat_read(stale.read, clients)
     }
@@ -243,17 +249,22 @@ impl Recovery<'_> {
         vec![Command::RunVerify, Command::Judge]
     }
 
-    fn wait(&mut self, now: Time) -> Vec<Command> {
-        let mut commands = Vec::new();
-        if let Some(signal) = self.checked_timeline().pending()
-            && now >= self.check().warning_due
-        {
-            self.check().warning_due = Time::MAX;
-            let timeout = self.checked_timeline().timeline.limits.timeout;
-            commands.push(Command::Warn(format!("not recovered yet: {signal}; the timeout is {timeout:?}")));
-        }
-        commands.push(Command::Wait(POLL));
-        commands
+    /// Says what a long check waits for, and repeats that from time to time.
+    pub(crate) fn announce_wait(&mut self, now: Time) -> Option<String> {
+        let open = self.open.as_ref()?;
+        let signal = open.pending()?;
+        let check = self.check.as_mut().filter(|check| now >= check.announcement_due)?;
+        check.announcement_due = now + ANNOUNCEMENT_INTERVAL;
+        let limits = open.timeline.limits;
+        let is_of_data = signal.is_of_backlog() || matches!(signal, Signal::FreshReads | Signal::Verify);
+        let timeout = if is_of_data { limits.catch_up_timeout() } else { limits.timeout };
+        // The last stage may begin again until the longest wait is over, and then has as long once more.
+        let longest = limits.catch_up_timeout().saturating_mul(LONGEST_WAIT_TIMEOUTS * 2);
+        Some(format!(
+            "{signal} to recover, for at most {} s, or {} min if that keeps coming and going",
+            timeout.as_secs(),
+            longest.as_secs().div_ceil(60)
+        ))
     }
 
     /// Handles the completion of a [`Command::Ask`].

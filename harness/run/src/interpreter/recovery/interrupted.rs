@@ -38,13 +38,15 @@ pub(super) struct InterruptedWrites {
     /// How many writes the latest fault has added.
     of_latest_fault: usize,
     max_per_fault: usize,
+    /// Whether a write has succeeded since the latest fault. A key that still fails may then be broken.
+    is_serving: bool,
     /// When the latest timeline with a fault ended. Writes that were open then may end without a timeline.
     timeline_end: Option<Time>,
 }
 
 impl InterruptedWrites {
     /// Each client has at most one write in progress, so `max_per_fault` need not exceed their number. Later
-    /// writes have only met the outage.
+    /// writes have only met the outage, until others succeed again.
     pub(super) fn new(max_per_fault: usize) -> InterruptedWrites {
         InterruptedWrites { max_per_fault, ..InterruptedWrites::default() }
     }
@@ -55,6 +57,7 @@ impl InterruptedWrites {
 
     pub(super) fn observe_injection(&mut self) {
         self.of_latest_fault = 0;
+        self.is_serving = false;
     }
 
     pub(super) fn observe_end(&mut self, timeline: &Timeline) {
@@ -81,8 +84,10 @@ impl InterruptedWrites {
         let is_covered = |(other, _): &(Invocation, _)| workload.covers(&open.invocation, other);
         if open.is_write && *is_success && timeline.is_some_and(|timeline| open.invoked >= timeline.healed) {
             self.writes.retain(|other| !is_covered(other));
+            self.is_serving = true;
         } else if op.kind == Kind::Info
-            && self.of_latest_fault < self.max_per_fault
+            && (self.of_latest_fault < self.max_per_fault
+                || self.is_serving && self.max_per_fault > 0 && !open.is_varied)
             && !self.writes.iter().any(is_covered)
         {
             self.of_latest_fault += 1;

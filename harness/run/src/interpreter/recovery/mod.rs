@@ -67,8 +67,6 @@ pub(super) enum Command {
     CheckHealth,
     /// Sample the nodes, and call [`Recovery::judge`].
     Judge,
-    /// Show this message.
-    Warn(String),
 }
 
 pub(super) struct Recovery<'a> {
@@ -78,6 +76,8 @@ pub(super) struct Recovery<'a> {
     purpose: Purpose,
     period: Period,
     status: Status,
+    /// Whether no check has passed since the latest fault.
+    is_fault_unchecked: bool,
     open: Option<OpenTimeline>,
     /// The check that is waiting for a judgement.
     check: Option<Check>,
@@ -156,6 +156,7 @@ impl<'a> Recovery<'a> {
             purpose,
             period: Period::Off,
             status: Status::Recovered,
+            is_fault_unchecked: false,
             open: None,
             check: None,
             backlog: BacklogReader::default(),
@@ -199,6 +200,19 @@ impl<'a> Recovery<'a> {
 
     pub(super) fn status(&self) -> Status {
         self.status
+    }
+
+    /// Whether the checks at the end of the run must also decide the recovery from its last fault.
+    pub(super) fn has_unchecked_fault(&self) -> bool {
+        self.is_fault_unchecked && self.is_enforced()
+    }
+
+    /// Whether an answer was stale although the system seems healthy, and no check has repeated that read.
+    pub(super) fn has_unchecked_stale_reads(&self) -> bool {
+        let is_unchecked = |open: &OpenTimeline| open.pending().is_none() && !open.has(&Signal::FreshReads);
+        self.is_enforced()
+            && self.stale.next().is_some()
+            && self.open.as_ref().map_or(self.is_in_baseline() && self.log.failed.is_empty(), is_unchecked)
     }
 
     /// Handles what the judge makes of a timeline that has ended with an outage.
@@ -259,16 +273,16 @@ impl<'a> Recovery<'a> {
         self.period != Period::Off && self.timeline().is_none_or(|timeline| timeline.healed <= now)
     }
 
-    /// Begins an empty timeline with the signals that must work.
+    /// Begins an empty timeline with the signals that must work. Its timeout counts from `start`.
     pub(super) fn open_timeline(
         &mut self,
-        now: Time,
+        start: Time,
         requests: Requests,
         baseline: &Baseline,
         clients: &mut Clients<'_>,
     ) {
         assert!(self.open.is_none(), "the last timeline is still open");
-        let open = self.open.insert(OpenTimeline::new(now, self.plan, &self.nodes, requests, baseline));
+        let open = self.open.insert(OpenTimeline::new(start, self.plan, &self.nodes, requests, baseline));
         self.backlog.begin(&mut open.timeline, clients);
     }
 
@@ -279,6 +293,7 @@ impl<'a> Recovery<'a> {
         if self.period != Period::Off {
             self.period = Period::Faults;
             self.status = Status::Unchecked;
+            self.is_fault_unchecked = true;
             self.open.as_mut().expect("a timeline is open").timeline.faults.push(id);
             self.interrupted.observe_injection();
         }

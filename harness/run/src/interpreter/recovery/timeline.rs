@@ -67,6 +67,7 @@ impl OpenTimeline {
         baseline: &Baseline,
     ) -> OpenTimeline {
         let mut limits = limits(baseline.recovery_timeout, plan.system.settle);
+        limits.expected_errors = Some(baseline.expected_errors().0);
         if requests == Requests::OneOfEach {
             limits.window = 1;
         }
@@ -105,7 +106,7 @@ impl OpenTimeline {
         self.timeline.add(signal, open.invoked..op.time, result);
         if result != SampleResult::Ok {
             let mut op = op.clone();
-            op.error = op.error.or_else(|| Some(open.hidden_error.as_ref()?.text.clone()));
+            op.error = completed.error_text().cloned();
             if let Signal::OperationAt(_, node) = signal {
                 // The evidence is in the log of this node, even if another one has answered.
                 op.node = Some(node.to_string());

@@ -15,8 +15,14 @@ use crate::promises;
 
 /// A connection that breaks later than this after a fault was broken by something else, such as a freeze.
 const AFTERMATH: Duration = seconds(2);
+/// A process may react to a fault for this long.
+const REACTION: Duration = seconds(6);
 /// The number of outdated answers after which [`Flaw::StaleReads`] counts as visible.
 const OUTDATED_ANSWERS: u32 = 3;
+/// So many requests at the same moment are a burst.
+const BURST: u32 = 3;
+/// The number of errors before the first fault that are clearly too many.
+const MANY_ERRORS: u32 = 15;
 /// The position in the log of the job that [`Flaw::DropsJob`] loses.
 /// It is early, since the loss of a job after the final reads cannot be proven.
 const DROPPED_JOB: usize = 5;
@@ -46,6 +52,51 @@ impl Cluster {
         }
     }
 
+    /// Counts a request of a client as it arrives. A burst may make the node shed its load.
+    pub(super) fn count_arrival(&mut self, id: NodeId) {
+        let (now, sheds_load) = (self.now, self.program.traits.sheds_load);
+        let process = &mut self.node(id).process;
+        let (last, count) = process.arrivals;
+        process.arrivals = (now, if last == now { count + 1 } else { 1 });
+        if process.arrivals.1 >= BURST && now >= process.sheds_until {
+            process.sheds_until = now + sheds_load;
+        }
+    }
+
+    /// Whether a request of a client fails by a flaw that needs no fault.
+    pub(super) fn fails_anyway(&mut self, id: NodeId) -> bool {
+        let fails = match self.program.flaw {
+            Some(Flaw::AlwaysFailing { one_in }) => self.hits_request(id, one_in),
+            Some(Flaw::FailsInBursts) => self.nodes[&id].process.arrivals.1 >= BURST,
+            _ => false,
+        };
+        // The bursts of the workload begin after the baseline.
+        if fails && (self.workload_start.is_some() || !self.program.has(Flaw::FailsInBursts)) {
+            self.count_error_before_faults();
+        }
+        fails
+    }
+
+    fn count_error_before_faults(&mut self) {
+        self.errors_before_faults += u32::from(!self.had_fault);
+        let side = if self.errors_before_faults >= MANY_ERRORS { Truth::Unhealthy } else { Truth::Hidden };
+        self.oracle().record_size(side);
+    }
+
+    /// Ends the process before it answers, if [`Flaw::CrashesAtRequest`] is due.
+    pub(super) fn crashes_at_request(&mut self, id: NodeId) {
+        let Some(Flaw::CrashesAtRequest(number)) = self.program.flaw else { return };
+        self.node(id).process.chances += 1;
+        if self.apis.last() == Some(&id) && self.nodes[&id].process.chances == number {
+            // Right after a fault, clients cannot know that it was not the cause.
+            let is_visible = !self.program.has_restart_policy()
+                || !self.had_fault
+                || self.now > self.calm_since + REACTION;
+            self.oracle().record_damage(is_visible);
+            self.exit(id, 1);
+        }
+    }
+
     pub(super) fn hang_time(&mut self, id: NodeId) -> Duration {
         match self.active_flaw(id) {
             Some(Flaw::HangingRequests(length)) if self.hits_request(id, 2) => length,
@@ -66,10 +117,19 @@ impl Cluster {
 
     /// Whether a health check fails. The failures are evenly spread, and begin with the first check.
     pub(super) fn flaps(&mut self, id: NodeId) -> bool {
-        let Some(Flaw::FlappingHealth { percent }) = self.active_flaw(id) else { return false };
+        let is_flapping_anyway = self.program.has(Flaw::AlwaysFlapping) && self.apis.contains(&id);
+        let percent = match self.active_flaw(id) {
+            Some(Flaw::FlappingHealth { percent }) => percent,
+            _ if is_flapping_anyway => 50,
+            _ => return false,
+        };
         let earlier = self.node(id).process.chances;
         self.node(id).process.chances += 1;
-        earlier * percent % 100 < percent
+        let fails = earlier * percent % 100 < percent;
+        if fails && is_flapping_anyway {
+            self.count_error_before_faults();
+        }
+        fails
     }
 
     pub(super) fn end_outage(&mut self, id: NodeId) {
@@ -98,17 +158,17 @@ impl Cluster {
                 let is_diluted = has_other_api
                     && (one_in > 2 || program.traits.refuses_cleanly || program.has_errors_without_fault());
                 // A single run of `verify` may pass by luck.
-                (promises::errors(program, one_in, self.baseline_operations), has_clients && !is_diluted)
+                (promises::errors(program, one_in, self.request_interval), has_clients && !is_diluted)
             }
             Flaw::HangingRequests(length) if is_api => {
                 // The other node may serve half of the requests.
-                let share = promises::errors(program, 2 * self.apis.len() as u32, self.baseline_operations);
+                let share = promises::errors(program, 2 * self.apis.len() as u32, self.request_interval);
                 (promises::latency(length), share == Truth::Evident)
             }
             Flaw::FlappingHealth { percent } => {
                 // A worker that is replaced after some jobs may be repaired within the timeout.
                 let stays = is_api || program.traits.jobs_per_worker == 0;
-                (promises::failed_health_checks(percent, self.nodes[&id].baseline_checks), stays)
+                (promises::failed_health_checks(percent), stays)
             }
             _ => return None,
         };
@@ -130,9 +190,6 @@ impl Cluster {
             _ => Visibility::Never,
         };
         let visibility = match program.flaw {
-            Some(Flaw::ReconnectsLate(length)) if is_last_api && length < Duration::MAX => {
-                Visibility::BeforeEnd
-            }
             _ if side == Some(Truth::Evident) => Visibility::Always,
             Some(Flaw::StuckWorker) if !is_api && program.traits.health_checks => Visibility::Always,
             Some(Flaw::StuckWorker) if !is_api => of_stall,
@@ -168,7 +225,7 @@ impl Cluster {
         {
             self.node(id).process.outdated_answers += 1;
             if self.node(id).process.outdated_answers == OUTDATED_ANSWERS {
-                self.break_process(id, Visibility::InChecks);
+                self.break_process(id, Visibility::Always);
             }
         }
     }
@@ -209,13 +266,19 @@ impl Cluster {
         fails
     }
 
-    /// Ends a process that is ready, or about to get ready, if [`Flaw::LateExit`] is due.
+    /// Ends a process that is ready, or about to get ready, if [`Flaw::LateExit`] or [`Flaw::IdleExit`] is
+    /// due.
     pub(super) fn exits_late(&mut self, id: NodeId) -> bool {
-        let (Some(Flaw::LateExit(delay)), Some(start)) = (self.program.flaw, self.workload_start) else {
+        let (Some(Flaw::LateExit(delay) | Flaw::IdleExit(delay)), Some(start)) =
+            (self.program.flaw, self.workload_start)
+        else {
             return false;
         };
         let is_due = match self.late_exits {
-            0 => self.now >= start.max(self.calm_since) + delay,
+            0 => {
+                (self.had_fault || self.program.has(Flaw::IdleExit(delay)))
+                    && self.now >= start.max(self.calm_since) + delay
+            }
             earlier => earlier == 1,
         };
         if !is_due || self.ids.last() != Some(&id) {

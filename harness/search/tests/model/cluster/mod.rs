@@ -50,8 +50,8 @@ pub(crate) struct Cluster {
     pub(crate) had_fault: bool,
     /// Whether an operation of a client has failed before the first fault.
     pub(crate) has_failed_before_faults: bool,
-    /// The number of operations of clients that have ended before the workload began.
-    pub(crate) baseline_operations: u32,
+    /// The number of requests and health checks that a flaw has made fail before the first fault.
+    errors_before_faults: u32,
     /// When the baseline ended.
     pub(crate) workload_start: Option<Time>,
     /// Whether a fault has ever changed a clock.
@@ -104,7 +104,7 @@ impl Cluster {
             restart_timeout: RECOVERY_TIMEOUT,
             had_fault: false,
             has_failed_before_faults: false,
-            baseline_operations: 0,
+            errors_before_faults: 0,
             workload_start: None,
             had_wrong_clock: false,
             late_exits: 0,

@@ -19,8 +19,6 @@ pub(crate) struct Node {
     pub(crate) was_killed: bool,
     /// The requests and messages that have arrived while the node was absent.
     pub(crate) missed: u64,
-    /// The number of health checks before the workload began. Later ones may not enter the baseline.
-    pub(crate) baseline_checks: u32,
     pub(crate) clock: WallClock,
     pub(crate) clock_reads: u64,
 }
@@ -62,6 +60,10 @@ pub(crate) struct Process {
     /// Since when the database has not answered.
     pub(crate) blocked_since: Option<Time>,
     pub(crate) breaker_closes: Time,
+    /// When a request last arrived, and how many did at that moment.
+    pub(crate) arrivals: (Time, u32),
+    /// Until when the process refuses all requests because of a burst.
+    pub(crate) sheds_until: Time,
     /// When the requests or jobs that have begun will be done.
     pub(crate) busy_until: Time,
     /// For a replica, the number of writes in its copy.

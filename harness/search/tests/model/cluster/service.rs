@@ -19,6 +19,7 @@ const LATE_CALLS: f64 = 0.1;
 impl Cluster {
     /// Accepts a request, and returns when it will be served.
     pub(crate) fn enqueue(&mut self, id: NodeId) -> Time {
+        self.count_arrival(id);
         let traits = self.program.traits;
         let done = self.now.max(self.node(id).process.busy_until) + traits.service_time;
         self.node(id).process.busy_until = done;
@@ -37,10 +38,20 @@ impl Cluster {
         if contact == Contact::Silent {
             return None;
         }
+        if is_awaited && self.node(id).has_process() {
+            self.crashes_at_request(id);
+        }
         if !self.node(id).has_process() {
             return Some(Attempt::Indeterminate("connection reset".to_owned()));
         }
         self.replies += 1;
+        if self.now < self.nodes[&id].process.sheds_until {
+            let error = RpcError::new(ErrorCode::TemporarilyUnavailable, "too many requests");
+            return Some(Attempt::Error(error));
+        }
+        if is_awaited && self.fails_anyway(id) {
+            return Some(Attempt::Error(RpcError::new(ErrorCode::Crash, "null pointer")));
+        }
         if contact == Contact::Refused || self.fails_by_chance(id) || self.fails_by_flaw(id, is_awaited) {
             let is_clean = self.program.traits.refuses_cleanly;
             let code = if is_clean { ErrorCode::TemporarilyUnavailable } else { ErrorCode::Crash };
@@ -78,7 +89,6 @@ impl Cluster {
     }
 
     pub(crate) fn is_healthy(&mut self, id: NodeId) -> bool {
-        self.node(id).baseline_checks += u32::from(self.workload_start.is_none());
         self.call_database(id) == Contact::Answered
             && !self.fails_by_flaw(id, false)
             && !self.flaps(id)

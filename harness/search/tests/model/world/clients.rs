@@ -74,7 +74,6 @@ impl Clients {
                     }
                     let has_failed = matches!(outcome, Outcome::Fail(_) | Outcome::Info(_));
                     cluster.has_failed_before_faults |= has_failed && !cluster.had_fault;
-                    cluster.baseline_operations += u32::from(cluster.workload_start.is_none());
                     let hidden_error = open.attempts.hidden_error();
                     cluster.events.extend(hidden_error.map(|reason| Event::Retried { process, reason }));
                     cluster.events.push_back(Event::Completion { process, outcome });

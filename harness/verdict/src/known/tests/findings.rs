@@ -94,7 +94,7 @@ fn a_checker_keeps_a_limited_number_of_anomalies_but_one_of_each_name() {
 fn each_fatal_line_names_its_log() {
     let row = failure("fatal-log", "2 lines match", &json!({}));
     let verdict = triage(vec![row], &history(""), &entry("", None, None), &Log(&[(22, "FATAL torn")]));
-    assert_eq!(verdict.findings[0].effect, "nodes/n1/stderr.log matches `fatal-log`: FATAL torn");
+    assert_eq!(verdict.findings[0].effect, "nodes/n1/stderr.log has a fatal line: FATAL torn");
 }
 
 #[test]

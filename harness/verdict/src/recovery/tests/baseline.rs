@@ -1,6 +1,6 @@
 //! What the results before the first fault allow and require.
 
-use rashomon_core::{Kind, NodeId, ReasonKind};
+use rashomon_core::{Kind, NodeId};
 
 use crate::recovery::*;
 
@@ -21,28 +21,40 @@ fn baseline(signals: &[(Signal, usize, usize)]) -> SignalBaseline {
     baseline
 }
 
-#[test]
-fn a_quarter_of_the_baseline_may_fail() {
-    assert_eq!([25, 26].map(|errors| has_too_many_errors(Tally { total: 100, errors })), [false, true]);
+fn expecting(percent: u16) -> Expectation {
+    Expectation(Share::percent(percent))
 }
 
 #[test]
-fn errors_belong_to_the_start_only_if_they_matter_and_become_rarer() {
-    assert!(has_start_errors(&results(&[("x.", 10), (".", 80)])));
-    assert!(!has_start_errors(&results(&[(".", 80), ("x.", 10)])), "they become more frequent");
-    assert!(!has_start_errors(&results(&[("x.........", 10)])), "they stay");
-    assert!(!has_start_errors(&results(&[("x....", 4), ("x.........", 8)])), "that may be chance");
-    let early = |errors| has_start_errors(&results(&[("x", errors), (".", 100 - errors)]));
-    assert_eq!([2, 3].map(early), [false, true]);
+fn the_limit_is_half_above_the_expected_share_but_leaves_half_of_the_successes() {
+    let limits = [0, 2, 20, 70].map(|percent| format!("{:.3}", expecting(percent).limit()));
+    assert_eq!(limits, ["0.000", "0.030", "0.300", "0.850"]);
 }
 
 #[test]
-fn throttled_requests_allow_no_errors() {
-    let mut baseline = SignalBaseline::default();
-    for signal in [Signal::Requests, Signal::Writes] {
-        baseline.add(signal, SampleResult::Throttled);
-    }
-    assert_eq!([baseline.requests(), baseline.of(&Signal::Writes).errors], [0, 1]);
+fn a_larger_share_needs_fewer_successes() {
+    assert_eq!([0, 2, 5, 20, 90].map(|percent| expecting(percent).window()), [100, 100, 40, 10, 10]);
+}
+
+#[test]
+fn each_error_needs_as_many_more_successes_as_the_limit_implies() {
+    let is_met = |(total, errors)| expecting(2).is_met_by(Tally { total, errors }, 100);
+    assert_eq!([(99, 0), (100, 0), (133, 1), (134, 1)].map(is_met), [false, true, false, true]);
+}
+
+#[test]
+fn errors_exceed_the_expectation_only_above_the_limit_and_beyond_chance() {
+    let exceeds = |(total, errors, chances)| expecting(2).is_exceeded_by(Tally { total, errors }, chances);
+    assert_eq!([(100, 9, 1.0), (100, 10, 1.0), (100, 10, 10.0)].map(exceeds), [false, true, false]);
+    assert_eq!([(100_000, 2_999, 1.0), (100_000, 3_001, 1.0)].map(exceeds), [false, true]);
+    assert!(expecting(0).is_exceeded_by(Tally { total: 1_000, errors: 1 }, 1.0));
+}
+
+#[test]
+fn results_raise_an_expectation_to_two_points_above_their_share() {
+    let allowing =
+        |(percent, errors)| expecting(percent).allowing(Tally { total: 100, errors }).0.to_string();
+    assert_eq!([(1, 0), (2, 10), (20, 10), (2, 98)].map(allowing), ["1%", "12%", "20%", "99%"]);
 }
 
 #[test]
@@ -64,29 +76,6 @@ fn an_operation_is_reliable_if_nine_in_ten_were_answered() {
 }
 
 #[test]
-fn a_signal_goes_back_to_its_earlier_results_only_if_those_had_fewer_errors() {
-    let at_node = Signal::OperationAt("write".into(), NodeId(1));
-    for signal in [Signal::Requests, at_node, Signal::Health(NodeId(1))] {
-        let kept = |errors| {
-            let mut later = baseline(&[(signal.clone(), 200 - errors, errors), (Signal::Writes, 9, 0)]);
-            later.discard_decline(baseline(&[(signal.clone(), 95, 5), (Signal::Writes, 1, 0)]));
-            (later.of(&signal).total, later.of(&Signal::Writes).total)
-        };
-        assert_eq!([9, 10, 11].map(kept), [(200, 9), (200, 9), (100, 9)], "{signal}");
-    }
-}
-
-#[test]
-fn kinds_of_error_are_compared_only_if_the_baseline_has_errors() {
-    let timeouts = Signal::Errors(ReasonKind::TimedOut);
-    let is_required = |errors| {
-        let baseline = baseline(&[(Signal::Requests, 10, errors), (timeouts.clone(), 10, 0)]);
-        baseline.required().any(|(signal, _)| *signal == timeouts)
-    };
-    assert_eq!([0, 1].map(is_required), [false, true]);
-}
-
-#[test]
 fn the_refusals_of_a_follower_are_no_errors() {
     // Each node gets one write. The first node is the leader if its write succeeds.
     let tally = |first, second| {
@@ -94,9 +83,10 @@ fn the_refusals_of_a_follower_are_no_errors() {
         for (node, kind) in [(1, first), (2, second)] {
             attempts.add("write".into(), NodeId(node), SampleResult::of(kind == Kind::Ok), kind);
         }
-        attempts.tally()
+        (attempts.tally(), attempts.has_followers("write"))
     };
-    assert_eq!(tally(Kind::Ok, Kind::Fail), Tally { total: 1, errors: 0 });
-    assert_eq!(tally(Kind::Ok, Kind::Info), Tally { total: 2, errors: 1 });
-    assert_eq!(tally(Kind::Fail, Kind::Fail), Tally { total: 2, errors: 2 });
+    assert_eq!(tally(Kind::Ok, Kind::Fail), (Tally { total: 1, errors: 0 }, true));
+    assert_eq!(tally(Kind::Ok, Kind::Ok), (Tally { total: 2, errors: 0 }, false));
+    assert_eq!(tally(Kind::Ok, Kind::Info).0, Tally { total: 2, errors: 1 });
+    assert_eq!(tally(Kind::Fail, Kind::Fail), (Tally { total: 2, errors: 2 }, false));
 }

@@ -33,13 +33,14 @@ fn watch(signal: &Signal, step: u64, end: u64, mut result: impl FnMut(u64) -> Sa
 }
 
 /// Takes samples until there is a decision, as a check does. Also returns the time of that decision.
-fn check(
-    signal: &Signal,
-    baseline: Tally,
-    step: u64,
-    mut works: impl FnMut(u64) -> bool,
-) -> (Judgement, u64) {
-    let mut timeline = Timeline { awaited: Some(Time::ZERO), ..timeline(signal, baseline) };
+fn check(signal: &Signal, baseline: Tally, step: u64, works: impl FnMut(u64) -> bool) -> (Judgement, u64) {
+    check_from(timeline(signal, baseline), step, works)
+}
+
+/// The same for a timeline with one signal.
+fn check_from(start: Timeline, step: u64, mut works: impl FnMut(u64) -> bool) -> (Judgement, u64) {
+    let signal = &start.series[0].signal.clone();
+    let mut timeline = Timeline { awaited: Some(Time::ZERO), ..start };
     let mut due = 0;
     for at in (0..TIMEOUT * 10).step_by(step as usize) {
         timeline.add(signal, time(at)..time(at), SampleResult::of(works(at)));
@@ -122,12 +123,14 @@ proptest! {
 /// Measures how often random errors pass the recovery check. `docs/reference/recovery.md` has the results.
 #[test]
 fn random_errors() {
-    let outcomes = |before: f64, after: f64| {
+    let outcomes = |expected: u16, before: f64, after: f64| {
         let mut counts = [0; 3];
         for seed in 0..200 {
             let rng = &mut Seed(seed).rng();
             let errors = (0..100).filter(|_| rng.random_bool(before)).count() as u64;
-            match check(&Signal::Requests, Tally { errors, ..CLEAN }, 50, |_| !rng.random_bool(after)).0 {
+            let mut start = timeline(&Signal::Requests, Tally { errors, ..CLEAN });
+            start.limits.expected_errors = Some(Share::percent(expected));
+            match check_from(start, 50, |_| !rng.random_bool(after)).0 {
                 Judgement::At(_) => counts[0] += 1,
                 Judgement::Pending(_) | Judgement::NoEvidence(..) => counts[1] += 1,
                 Judgement::Missed(_) => counts[2] += 1,
@@ -135,13 +138,11 @@ fn random_errors() {
         }
         counts
     };
-    assert_eq!(outcomes(0.01, 0.01), [200, 0, 0]);
-    assert_eq!(outcomes(0.05, 0.05), [200, 0, 0]);
-    assert_eq!(outcomes(0.2, 0.2), [200, 0, 0]);
-    assert_eq!(outcomes(0.0, 0.05), [142, 58, 0]);
-    assert_eq!(outcomes(0.0, 0.125), [9, 0, 191]);
-    assert_eq!(outcomes(0.0, 0.25), [0, 0, 200]);
-    assert_eq!(outcomes(0.05, 0.3), [8, 0, 192]);
+    let rows = [(2, 0.0, 0.02), (20, 0.2, 0.2), (2, 0.0, 0.05), (2, 0.0, 0.125), (5, 0.05, 0.3)];
+    assert_eq!(
+        rows.map(|(expected, before, after)| outcomes(expected, before, after)),
+        [[200, 0, 0], [200, 0, 0], [22, 0, 178], [0, 0, 200], [0, 0, 200]]
+    );
 }
 
 #[test]
@@ -153,7 +154,7 @@ fn some_throttling_does_not_hide_other_errors() {
 #[test]
 fn a_slow_system_gets_a_smaller_window() {
     let requests = |step| check(&Signal::Requests, CLEAN, step, |_| true).1 / step + 1;
-    assert_eq!([50, 250, 2000].map(requests), [40, 21, 10]);
+    assert_eq!([10, 20, 50, 250, 2000].map(requests), [100, 51, 40, 21, 10]);
 }
 
 #[test]
@@ -175,8 +176,8 @@ fn a_health_check_that_mostly_fails_has_not_recovered() {
 fn errors_by_chance_do_not_delay_the_time_of_a_recovery() {
     let two_in_a_row = |at| SampleResult::of(!(20_000..20_020).contains(&at));
     assert_eq!(watch(&Signal::Requests, 10, 30_000, two_in_a_row), Judgement::At(Time::ZERO));
-    let one_in_twelve = |at| SampleResult::of(at % 6000 != 3000);
-    assert_eq!(watch(&Signal::Health(NodeId(1)), 500, 30_000, one_in_twelve), Judgement::At(Time::ZERO));
+    let one_in_sixty = |at| SampleResult::of(at != 3000);
+    assert_eq!(watch(&Signal::Health(NodeId(1)), 500, 30_000, one_in_sixty), Judgement::At(Time::ZERO));
 }
 
 #[test]

@@ -2,14 +2,13 @@
 
 use std::time::Duration;
 
-use rashomon_core::{NodeId, ReasonKind, Time};
+use rashomon_core::{NodeId, Time};
 
 use crate::recovery::*;
 
 const READY: Signal = Signal::Ready(NodeId(1));
 const HEALTH: Signal = Signal::Health(NodeId(1));
-/// Only the share of errors decides this signal.
-const TIMEOUTS: Signal = Signal::Errors(ReasonKind::TimedOut);
+const REQUESTS: Signal = Signal::Requests;
 const CLEAN: Tally = Tally { total: 100, errors: 0 };
 
 fn seconds(count: u64) -> Duration {
@@ -65,7 +64,7 @@ fn successes_needed(start: &Timeline, signal: &Signal, step: Duration, before: &
         let timeline = add(start.clone(), signal, step, &(before.to_owned() + &".".repeat(*count)));
         matches!(judge(&timeline), Judgement::At(_))
     };
-    (1..200).find(passes).unwrap()
+    (1..400).find(passes).unwrap()
 }
 
 #[test]
@@ -137,7 +136,7 @@ fn a_restart_explains_the_errors_from_the_exit_until_the_node_is_ready() {
 fn errors_between_restarts_are_evidence() {
     let restarting = timeline(&READY, &"...x.".repeat(6));
     let judged = |signal, results: &str| result(&add(restarting.clone(), signal, seconds(1), results));
-    assert_eq!(judged(&TIMEOUTS, &(".x".repeat(14) + &".".repeat(100))), "missed");
+    assert_eq!(judged(&REQUESTS, &(".x".repeat(14) + &".".repeat(100))), "missed");
     assert_eq!(judged(&Signal::Writes, &("x".repeat(28) + &".".repeat(100))), "missed");
 }
 
@@ -145,12 +144,12 @@ fn errors_between_restarts_are_evidence() {
 fn a_crash_loop_does_not_pass_when_one_process_lives_longer() {
     let lives = ".........x".repeat(20) + &".".repeat(45);
     let step = Duration::from_millis(50);
-    assert_eq!(result(&add(add(empty(), &READY, step, &lives), &TIMEOUTS, step, &lives)), "pending");
+    assert_eq!(result(&add(add(empty(), &READY, step, &lives), &REQUESTS, step, &lives)), "pending");
 }
 
 #[test]
 fn a_bad_period_needs_more_errors_the_more_samples_came_before_it() {
-    let after = |successes| judged(&TIMEOUTS, &(".".repeat(successes) + &"x......".repeat(7)));
+    let after = |successes| judged(&REQUESTS, &(".".repeat(successes) + &"x......".repeat(7)));
     assert_eq!([1, 2000].map(after), ["missed", "pending"]);
 }
 
@@ -187,14 +186,14 @@ fn the_recovery_time_includes_the_wait_for_the_first_success_only() {
 fn errors_count_only_once_every_node_and_operation_is_back() {
     for signal in [READY, Signal::Writes] {
         let beside =
-            |results| result(&add(timeline(&signal, results), &TIMEOUTS, seconds(1), ".x.x............"));
+            |results| result(&add(timeline(&signal, results), &REQUESTS, seconds(1), ".x.x............"));
         assert_eq!(["xxxx.", "....."].map(beside), ["at 4", "pending"], "{signal}");
     }
 }
 
 #[test]
 fn a_share_of_errors_ends_with_the_first_success_after_it() {
-    let after = |errors: &str| judged(&TIMEOUTS, &(errors.to_owned() + &".".repeat(60)));
+    let after = |errors: &str| judged(&REQUESTS, &(errors.to_owned() + &".".repeat(60)));
     assert_eq!(after(".xxxxx"), "at 6");
     assert_eq!([10, 11].map(|times| after(&".x".repeat(times))), ["at 20", "missed"]);
 }
@@ -203,11 +202,11 @@ fn a_share_of_errors_ends_with_the_first_success_after_it() {
 fn the_window_is_the_later_half_but_at_most_a_quarter_of_the_timeout() {
     let needed = |timeout, errors| {
         let start = Timeline { limits: limits(seconds(timeout), Duration::ZERO), ..empty() };
-        successes_needed(&start, &TIMEOUTS, seconds(1), &(".".to_owned() + &"x".repeat(errors)))
+        successes_needed(&start, &REQUESTS, seconds(1), &(".".to_owned() + &"x".repeat(errors)))
     };
-    assert_eq!(needed(1000, 5), 40);
+    assert_eq!(needed(1000, 5), 20);
     assert_eq!(needed(1000, 80), 78);
-    assert_eq!(needed(100, 80), 40);
+    assert_eq!(needed(100, 80), 26);
 }
 
 #[test]
@@ -232,20 +231,6 @@ fn each_stale_answer_requires_forty_fresh_ones_unless_they_come_slowly() {
     };
     assert_eq!([needed(10, ""), needed(10, "x"), needed(10, "x.x")], [40, 80, 120]);
     assert_eq!([needed(250, "x"), needed(1000, "x")], [20, 10]);
-}
-
-#[test]
-fn errors_may_rise_by_half_and_two_points_but_must_leave_half_of_the_successes() {
-    let allowed = |errors| format!("{:.3}", allowed_share(Tally { errors, ..CLEAN }));
-    assert_eq!([0, 10, 70].map(allowed), ["0.020", "0.170", "0.850"]);
-}
-
-#[test]
-fn two_shares_of_errors_differ_only_beyond_chance() {
-    let differs = |errors| {
-        error_share::differs_beyond_chance(Tally { errors: 10, ..CLEAN }, Tally { errors, ..CLEAN }, 1.0)
-    };
-    assert_eq!([30, 31].map(differs), [false, true]);
 }
 
 #[test]

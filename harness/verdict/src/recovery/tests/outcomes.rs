@@ -24,6 +24,7 @@ fn recovery(signal: &Signal, result: SampleResult, change: fn(&mut Circumstances
         until: timeline.until,
         damaged: Vec::new(),
         may_refuse: false,
+        refuses_since: None,
         is_intermittent: false,
         other_cause: None,
         samples: None,
@@ -79,10 +80,10 @@ fn a_rate_limit_may_explain_a_failed_recovery_and_a_failed_final_check() {
         circumstances.late.samples = Some(Box::new(facts.timeline.clone()));
         let final_check =
             description::missed(&facts.timeline, &Signal::Writes, String::new(), &circumstances);
-        let mut record =
+        let record =
             Record { observations: vec![final_check], failed_recoveries: vec![facts], ..Record::default() };
-        apply(&mut record, Guarantees::default());
-        assert_eq!((record.observations.len(), record.incidents.len()), expected);
+        let (observations, incidents) = apply(&record, Guarantees::default());
+        assert_eq!((observations.len(), incidents.len()), expected);
     }
 }
 
@@ -131,7 +132,7 @@ fn outcomes_are_placed_before_what_happened_at_the_same_time_or_later() {
     };
     // Both recoveries end at 20 s.
     let failed = [SampleResult::Error, SampleResult::Throttled];
-    let mut record = Record {
+    let record = Record {
         failed_recoveries: failed.map(|result| recovery(&Signal::Writes, result, |_| {})).into(),
         observations: [19, 20, 21].map(|second| missed(&Signal::Verify, second)).into(),
         incidents: [19, 20, 21]
@@ -139,9 +140,9 @@ fn outcomes_are_placed_before_what_happened_at_the_same_time_or_later() {
             .into(),
         ..Record::default()
     };
-    apply(&mut record, Guarantees::default());
-    assert_eq!(record.observations.iter().position(|one| one.check != TESTS_CHECK), Some(1));
-    assert_eq!(record.incidents.iter().position(|(_, incident)| *incident != Incident::LoadStopped), Some(1));
+    let (observations, incidents) = apply(&record, Guarantees::default());
+    assert_eq!(observations.iter().position(|one| one.check != TESTS_CHECK), Some(1));
+    assert_eq!(incidents.iter().position(|(_, incident)| *incident != Incident::LoadStopped), Some(1));
 }
 
 #[test]
@@ -181,11 +182,11 @@ fn each_signal_has_its_anomaly_and_its_sentence() {
     let expected = [
         "not-ready: n2 was not ready for 20 s",
         "slow-recovery: n2 failed its own health check for 20 s",
-        "slow-recovery: 5 of 9 health checks of n2 failed in 20 s, and 0 of 0 in the baseline",
+        "slow-recovery: 5 of 9 health checks of n2 failed in 20 s, and 0 of 0 before the first fault",
         "slow-recovery: no request succeeded for 20 s",
-        "slow-recovery: 5 of 9 requests failed in 20 s, and 0 of 0 in the baseline",
+        "slow-recovery: 5 of 9 requests failed in 20 s, and 0 of 0 before the first fault",
         "verify-failed: `verify` kept failing for 20 s (`recovery-timeout`)",
-        "verify-failed: 5 of 9 runs of `verify` failed in 20 s, and 0 of 0 in the baseline",
+        "verify-failed: 5 of 9 runs of `verify` failed in 20 s, and 0 of 0 before the first fault",
         "no-progress: no work was done for 20 s (`settle` plus `recovery-timeout`), and 3 acknowledged writes \
          stayed invisible",
         "stale-answers: for 20 s (`settle` plus `recovery-timeout`), 5 of 9 reads lacked a write that the same \

@@ -47,6 +47,8 @@ fn broken_programs_do_not() {
     assert_eq!(judged("half-fails-slow-page"), "missed: requests");
     // One of eight connections stays broken.
     assert_eq!(judged("an-eighth-fails"), "missed: requests");
+    // Every second `verify` fails.
+    assert_eq!(judged("verify-by-luck"), "missed: `verify`");
     // A replica stops following its primary.
     assert_eq!(judged("stale-replica"), "missed: acknowledged work at n2");
     // A worker hangs, and only its health check shows that.
@@ -70,6 +72,4 @@ fn a_lasting_share_of_new_errors_is_a_violation() {
 fn doubtful_programs_have_no_verdict() {
     // The test has used up a quota of 100 requests.
     assert_eq!(judged("rate-limit"), "rate limit");
-    // Every second `verify` fails, and two passes are too small a baseline.
-    assert_eq!(judged("verify-by-luck"), "undecided: `verify`");
 }

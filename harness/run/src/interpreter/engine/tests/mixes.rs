@@ -6,7 +6,7 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use rashomon_core::generator::{Arrivals, MixOption};
-use rashomon_core::{Call, Outcome, Time};
+use rashomon_core::{Call, Outcome, Reason, ReasonKind, Time};
 use rashomon_results::{NoteKind, RunVerdict, Status};
 use serde_json::json;
 
@@ -24,9 +24,15 @@ struct Arrival {
     open: u32,
 }
 
-/// Tests a server that `serves` a request after some time, or else answers with an error. Also returns the
-/// time of each request.
-fn run(
+/// Tests a server that `serves` a request after some time, or else refuses it. Also returns the time of each
+/// request.
+fn run(fields: &str, serves: impl FnMut(Arrival) -> (Duration, bool) + 'static) -> (RunVerdict, Vec<Time>) {
+    run_with_errors(ReasonKind::Overloaded, fields, serves)
+}
+
+/// The same with another kind of error.
+fn run_with_errors(
+    kind: ReasonKind,
     fields: &str,
     mut serves: impl FnMut(Arrival) -> (Duration, bool) + 'static,
 ) -> (RunVerdict, Vec<Time>) {
@@ -40,7 +46,7 @@ fn run(
         let (wait, is_served) = serves(Arrival { now, faults, open: answers.len() as u32 });
         answers.push(now + wait);
         if !is_served || wait >= TIMEOUT {
-            return (wait.min(TIMEOUT), Outcome::Info("no answer".into()));
+            return (wait.min(TIMEOUT), Outcome::Info(Reason { kind, text: "no answer".to_owned() }));
         }
         let counter = counters.entry(call.body["key"].to_string()).or_default();
         *counter += call.body.get("delta").and_then(serde_json::Value::as_i64).unwrap_or(0);
@@ -93,11 +99,26 @@ fn a_slow_server_with_one_worker_never_times_out() {
 }
 
 #[test]
-fn errors_that_only_another_mix_provokes_do_not_count_against_a_recovery() {
+fn a_program_may_refuse_another_mix() {
     let plan = r#""time-limit":"40s","nemesis":{"script":[{"at":"3s","for":"1s","do":{"fault":"kill"}}]}"#;
     let (verdict, _) = run(plan, |arrival| (MS, arrival.open < 2));
     assert!(verdict.totals.info > 0 && verdict.recoveries[0].recovered.is_some());
     assert_eq!(verdict.status, Status::Valid, "{}", verdict.summary);
+}
+
+#[test]
+fn server_errors_in_a_mix_are_inconclusive_if_they_repeat_before_the_next_fault() {
+    let plan = r#""time-limit":"3s","nemesis":{"script":[{"at":"1s","for":"1s","do":{"fault":"kill"}}]}"#;
+    for (mut errors_left, status) in [(u32::MAX, Status::Unknown), (12, Status::Valid)] {
+        let (verdict, _) = run_with_errors(ReasonKind::Indeterminate, plan, move |arrival| {
+            // The fault repairs the server.
+            let fails = arrival.open >= 2 && arrival.faults == 0 && errors_left > 0;
+            errors_left -= u32::from(fails);
+            (MS, !fails)
+        });
+        assert_eq!(verdict.status, status, "{}", verdict.summary);
+        assert_eq!(verdict.summary.contains("arrivals=bursts"), status == Status::Unknown);
+    }
 }
 
 #[test]
@@ -115,7 +136,9 @@ fn errors_of_another_mix_do_not_raise_what_a_recovery_may_have() {
 #[test]
 fn a_relapse_is_seen_although_another_mix_was_in_use() {
     let plan = r#""time-limit":"60s","nemesis":{"script":[{"at":"1s","for":"1s","do":{"fault":"kill"}}]}"#;
-    let (verdict, _) = run(plan, |arrival| (MS, arrival.now < Time::ZERO + MS * 9_000));
+    let (verdict, _) = run_with_errors(ReasonKind::Indeterminate, plan, |arrival| {
+        (MS, arrival.now < Time::ZERO + MS * 9_000)
+    });
     assert_eq!(verdict.status, Status::Invalid, "{}", verdict.summary);
 }
 

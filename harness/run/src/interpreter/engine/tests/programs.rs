@@ -294,7 +294,7 @@ fn run_with_errors(plan: &str, fails: impl Fn(u32, u32, &Call) -> bool + 'static
 #[test]
 fn the_verdict_shows_the_errors_of_the_baseline_and_is_unknown_if_they_are_many() {
     for plan in [NO_FAULTS, ONE_KILL] {
-        for (one_in, status) in [(30, Status::Valid), (5, Status::Valid), (3, Status::Unknown)] {
+        for (one_in, status) in [(50, Status::Valid), (10, Status::Unknown), (3, Status::Unknown)] {
             let verdict = run_with_errors(plan, move |count, _, _| count % one_in == 0);
             assert_verdict(&verdict, status, "requests failed without any fault");
         }

@@ -3,7 +3,7 @@
 use rashomon_core::generator::Invocation;
 use rashomon_core::{Class, ProcessExit, ReasonKind};
 use rashomon_results::Status as RunStatus;
-use rashomon_verdict::recovery::Outcome as RecoveryOutcome;
+use rashomon_verdict::recovery::{Outcome as RecoveryOutcome, Signal};
 use rashomon_verdict::{Failure, Rules, Symptom};
 use serde_json::json;
 
@@ -75,9 +75,9 @@ fn a_slow_program_gets_between_five_and_fifteen_seconds_for_its_baseline() {
 fn errors_count_from_the_first_success_and_only_under_the_usual_mix() {
     let error = || read(0).failing(ReasonKind::Unavailable);
     let samples = |run: &mut Interpreter<'_>, request: &Completed| {
-        let before = run.baseline.signals().requests();
+        let before = run.baseline.signals().of(&Signal::Requests).total;
         run.sample_request(request);
-        (run.baseline.signals().requests() - before, run.recovery.status())
+        (run.baseline.signals().of(&Signal::Requests).total - before, run.recovery.status())
     };
     let mut run = new_run(program("set", TIMEOUTS, NO_FAULTS), server(MS));
     assert!(run.gather_baseline().is_ok());
@@ -101,7 +101,7 @@ fn a_relapse_since_the_last_check_is_checked_just_before_the_next_fault() {
     run.recovery.end_check(true);
     for (millis, is_due) in [(19_899, false), (19_900, true)] {
         run.world.poll(at(millis));
-        assert_eq!(run.is_timed_check_due(), is_due);
+        assert_eq!(run.is_check_due(), is_due);
     }
 }
 

@@ -22,6 +22,7 @@ fn check(parts: &mut Parts, start: u64, pausing: Pausing, clients: impl Fn(&mut 
     parts.recovery.begin_check(at(now), Verify::Due, pausing);
     parts.judge(now);
     while now < start + 20_000 {
+        log.warnings.extend(parts.recovery.announce_wait(at(now)).map(|_| now));
         let mut commands = match parts.recovery.advance_check(at(now), &parts.baseline, &mut parts.clients) {
             CheckStep::Next(commands) => commands,
             CheckStep::Passed => return Log { passed: Some(now), ..log },
@@ -43,7 +44,6 @@ fn check(parts: &mut Parts, start: u64, pausing: Pausing, clients: impl Fn(&mut 
                         clients(parts, now);
                     }
                 }
-                Command::Warn(_) => log.warnings.push(now),
                 Command::Judge | Command::CheckHealth | Command::Send(_) | Command::RunVerify => {}
             }
             parts.judge(now);
@@ -53,7 +53,7 @@ fn check(parts: &mut Parts, start: u64, pausing: Pausing, clients: impl Fn(&mut 
 }
 
 #[test]
-fn a_check_warns_once_after_ten_seconds() {
+fn a_check_says_after_ten_seconds_what_it_waits_for() {
     let log = check(&mut Parts::new().after_fault(), 3_000, Pausing::Allowed, |_, _| {});
     assert_eq!((log.warnings, log.passed), (vec![13_000], None));
 }
@@ -77,7 +77,11 @@ fn a_check_waits_for_a_request_that_hangs_unless_the_fault_has_hit_it() {
 fn a_measured_check_leaves_the_interrupted_keys_for_the_end() {
     for (pausing, writes) in [(Pausing::Allowed, 1), (Pausing::Never, 0)] {
         let mut parts = Parts::new();
-        parts.baseline.add_sample(Signal::Operation("add".into()), SampleResult::Ok);
+        parts.baseline.add_request(
+            &write(0),
+            vec![(Signal::Operation("add".into()), SampleResult::Ok)],
+            false,
+        );
         let mut parts = parts.under_fault();
         parts.sample(&write(0).at(INJECTED).failing(TimedOut));
         parts.judge(HEALED);

@@ -13,7 +13,11 @@ impl Parts {
     }
 
     fn begin_writes(&mut self) {
-        self.baseline.add_sample(Signal::Operation("add".into()), SampleResult::Ok);
+        self.baseline.add_request(
+            &write(0),
+            vec![(Signal::Operation("add".into()), SampleResult::Ok)],
+            false,
+        );
         self.recovery.interrupted.begin_check(&self.clients);
     }
 
@@ -105,4 +109,13 @@ fn an_interrupted_lock_may_be_taken_but_must_answer() {
         let answer = answered(Invocation::new("acquire", "0", Value::Null)).failing(reason);
         assert_eq!(parts.answer_write(&answer).0, result);
     }
+}
+
+#[test]
+fn a_key_that_fails_while_others_accept_writes_again_is_checked_too() {
+    let mut parts = Parts::new().after_fault();
+    (0..3).for_each(|key| parts.interrupt(key));
+    parts.sample(&write(3).at(HEALED));
+    parts.interrupt(4);
+    assert_eq!(parts.checked_keys(), [0, 1, 4]);
 }

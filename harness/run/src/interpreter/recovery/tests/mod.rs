@@ -82,7 +82,7 @@ impl Parts {
 
     /// Lets enough requests succeed for a recovery.
     fn serve(&mut self, millis: u64) {
-        (0..40).for_each(|_| self.sample(&read(0).at(millis)));
+        (0..100).for_each(|_| self.sample(&read(0).at(millis)));
         self.judge(millis);
     }
 
@@ -216,7 +216,7 @@ fn one_success_is_enough_only_until_an_error() {
 #[test]
 fn a_health_check_that_has_passed_must_pass_again_within_the_timeout() {
     let mut parts = Parts::new();
-    parts.baseline.add_sample(Signal::Health(N1), SampleResult::Ok);
+    parts.baseline.add_health_check(N1, &Ok(()), false);
     let mut parts = parts.after_fault();
     let mut fail = |millis| {
         parts.recovery.observe_health(N1, at(millis), Err("status 503".into()));

@@ -1,0 +1,106 @@
+//! A suspicion is confirmed, is cleared, or ends as unknown.
+
+use std::time::Duration;
+
+use rashomon_results::{NoteKind, Status};
+
+use crate::disturbance::Disturbance;
+use crate::draw::{script_text, step};
+use crate::program::{Flaw, Layout, Program, Traits, Workload, seconds};
+use crate::scenario::Scenario;
+
+const KILLS: &str = "nemesis.kinds = ['kill']";
+const NO_FAULTS: &str = "time-limit = '8s'\nnemesis.kinds = []";
+
+fn with_restarts(flaw: Flaw) -> Program {
+    Program { traits: Traits { restart_policy: true, ..Traits::default() }, ..Program::with_flaw(flaw) }
+}
+
+#[test]
+fn an_earlier_fault_does_not_cover_a_crash_that_needs_none() {
+    let plan = script_text(&[step(1, 1, "kill", "db")], 30);
+    let outcome =
+        Scenario::new(with_restarts(Flaw::CrashesAtRequest(250)), &plan).run().assert_invalid("crash");
+    assert_eq!(outcome.shows("also exits without a fault").clusters, 2);
+}
+
+#[test]
+fn only_a_late_exit_needs_a_run_without_faults_even_after_the_budget() {
+    let plan = script_text(&[step(1, 1, "kill", "db")], 20);
+    let late = Scenario::new(with_restarts(Flaw::LateExit(seconds(9))), &plan);
+    assert_eq!(late.run().assert_valid().notes(NoteKind::Exits).clusters, 2);
+    assert_eq!(Scenario { budget: Some(seconds(45)), ..late }.run().assert_valid().clusters, 2);
+
+    let traits = Traits { exits_without_database: true, ..Traits::default() };
+    assert_eq!(
+        Scenario::new(Program { traits, ..Program::default() }, &plan).run().assert_valid().clusters,
+        1
+    );
+}
+
+#[test]
+fn an_exit_that_repeats_after_the_same_fault_counts_on_a_busy_machine() {
+    let disturbance = Some(Disturbance::Busy { at: Duration::ZERO, length: seconds(900), factor: 8 });
+    let scenario = Scenario::new(Program::with_flaw(Flaw::CrashesAtRestart), KILLS);
+    Scenario { disturbance, ..scenario }.run().assert_invalid("crash");
+}
+
+#[test]
+fn the_next_fault_waits_for_stale_reads() {
+    let program = Program { layout: Layout::Replicas, ..Program::with_flaw(Flaw::StaleReads) };
+    let script = script_text(&[step(1, 1, "kill", "db"), step(11, 1, "kill", "api")], 13);
+    let plan = format!("rate = 50\nworkload-options.key-lifetime = 1000\n{script}");
+    Scenario::new(program, &plan).run().assert_invalid("stale-answers");
+}
+
+#[test]
+fn errors_without_a_fault_need_a_line_in_the_system_file() {
+    let program = Program::with_flaw(Flaw::AlwaysFailing { one_in: 5 });
+    for plan in [KILLS, NO_FAULTS] {
+        let scenario = Scenario::new(program, plan);
+        scenario.run().has_status(Status::Unknown).shows("null pointer").shows("expected-errors = \"");
+        Scenario { system_file: "expected-errors = '25%'", ..scenario }.run().has_status(Status::Valid);
+    }
+}
+
+#[test]
+fn a_health_check_that_always_comes_and_goes_is_not_healthy() {
+    let traits = Traits { health_checks: true, ..Traits::default() };
+    for plan in [KILLS, NO_FAULTS] {
+        Scenario::new(Program { traits, ..Program::with_flaw(Flaw::AlwaysFlapping) }, plan)
+            .run()
+            .has_status(Status::Unknown)
+            .shows("health checks of api failed without any fault");
+    }
+}
+
+#[test]
+fn server_errors_in_bursts_are_not_healthy() {
+    let plan = format!("rate = 50\nconcurrency = 8\n{KILLS}");
+    Scenario::new(Program::with_flaw(Flaw::FailsInBursts), &plan)
+        .run()
+        .has_status(Status::Unknown)
+        .shows("arrivals=bursts")
+        .shows("null pointer");
+}
+
+#[test]
+fn our_own_bursts_convict_no_program() {
+    let run = |time| {
+        let traits = Traits { sheds_load: seconds(time), ..Traits::default() };
+        let program = Program { layout: Layout::Single, workload: Workload::Register, traits, flaw: None };
+        Scenario::new(program, &format!("rate = 50\n{NO_FAULTS}")).run()
+    };
+    run(3).assert_valid();
+    assert_eq!(run(60).has_status(Status::Unknown).shows("under the load of the test").clusters, 2);
+}
+
+#[test]
+fn a_rise_to_five_percent_of_errors_is_invalid_in_nine_of_ten_runs() {
+    let program =
+        Program { workload: Workload::Register, ..Program::with_flaw(Flaw::BrokenPool { one_in: 20 }) };
+    let is_invalid = |seed: &u32| {
+        Scenario::new(program, &format!("seed = {seed}\nrate = 100\n{KILLS}")).run().status == Status::Invalid
+    };
+    assert!((0..10).filter(is_invalid).count() >= 9);
+}
