@@ -29,8 +29,6 @@ pub struct Question {
     /// Whether to check linearizability only with the general search, without the faster algorithms for
     /// special cases.
     pub by_search: bool,
-    /// Whether the system has promised that reads never lag, even where the checker would allow it.
-    pub never_lags: bool,
 }
 
 /// Why a recording cannot be checked with the given options.
@@ -178,7 +176,7 @@ fn checker(
     let entry = find(name).ok_or_else(|| CheckError::UnknownChecker(name.to_owned()))?;
     let initial = question.initial.as_ref().unwrap_or(&Value::Null);
     let nil_reads_anything = question.nil_reads_anything.unwrap_or(setup.format.nil_reads_anything());
-    let Question { isolation, by_search, never_lags, .. } = *question;
-    let setup = Setup { initial, isolation, by_search, nil_reads_anything, never_lags, ..setup };
+    let Question { isolation, by_search, .. } = *question;
+    let setup = Setup { initial, isolation, by_search, nil_reads_anything, ..setup };
     entry.checker_for(&setup)
 }

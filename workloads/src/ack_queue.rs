@@ -8,6 +8,7 @@ use rashomon_core::{Kind, NodeId, Op, Phase, Rng, Value};
 use serde_json::json;
 
 use crate::Field;
+use crate::expected::Queues;
 use crate::options::{self, Reads};
 use crate::workload::{Request, RequestExample, ValuesPerReply, Workload, WorkloadInfo, expect_type};
 
@@ -38,6 +39,7 @@ pub struct AckQueue {
     delivered: Option<BTreeSet<(String, i64)>>,
     /// In how many earlier rounds each element has come out.
     rounds: BTreeMap<i64, usize>,
+    expected: Option<Queues>,
 }
 
 impl AckQueue {
@@ -54,8 +56,9 @@ impl AckQueue {
                 The required key `settle` says how long that may take.\n\n\
                 Elements may come in any order and more than once, even after their `ack`. But without \
                 faults, a queue whose elements all have an `ack` must run empty. In the end, clients \
-                receive through each node until it still returns `null` after `settle`. An element that \
-                has no `ack` and has not come out is lost.",
+                receive through each node until it still returns `null` after `settle`. If an element \
+                has no `ack` and has not come out, they keep asking for `settle` plus `recovery-timeout`. \
+                Only then is it lost, so a `receive` may look at only a part of the queue.",
         ops: &["enqueue", "receive", "ack"],
         requests: &[
             RequestExample {
@@ -90,6 +93,7 @@ impl AckQueue {
             to_drop: BTreeSet::new(),
             delivered: None,
             rounds: BTreeMap::new(),
+            expected: None,
         }
     }
 
@@ -126,6 +130,13 @@ impl Generator<Invocation> for AckQueue {
     fn update(&mut self, thread: usize, op: &Op) {
         if op.kind == Kind::Invoke && op.phase() == Phase::Final {
             self.delivered.get_or_insert_default();
+        }
+        if let Some(expected) = &mut self.expected {
+            expected.update(thread, op, &self.keys);
+            let is_ack = op.f == "ack" && matches!(op.kind, Kind::Ok | Kind::Info);
+            if is_ack || op.kind == Kind::Ok && self.delivered.is_some() {
+                expected.remove(op, &op.value["value"]);
+            }
         }
         if op.kind == Kind::Info {
             // A receipt ends with the process that got it.
@@ -195,6 +206,15 @@ impl Workload for AckQueue {
 
     fn final_reads(&self) -> Vec<Invocation> {
         self.keys.all().iter().map(final_receive).collect()
+    }
+
+    fn allow_lag(&mut self) {
+        self.expected = Some(Queues::default());
+    }
+
+    fn is_behind(&self, _invocation: &Invocation, completion: &Op) -> bool {
+        completion.value.is_null()
+            && self.expected.as_ref().is_some_and(|expected| expected.has_elements(completion))
     }
 
     /// Empties each queue again that has returned an element. That element may only be hidden, and others may

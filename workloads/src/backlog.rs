@@ -30,7 +30,6 @@ pub struct Backlog {
     /// For each key, some writes that reads have shown, the latest first, and when each was first shown.
     shown: BTreeMap<Option<String>, VecDeque<(i64, Time)>>,
     missed: Option<Time>,
-    pub(crate) vanished: Option<Range<Time>>,
 }
 
 /// One write that every node must show. Other writes leave the backlog when any node shows them, so a
@@ -118,12 +117,6 @@ impl Backlog {
     /// them was first shown.
     pub fn missed(&self) -> Option<Time> {
         self.missed
-    }
-
-    /// If a recent read lacked a record that earlier reads had found, returns for how long no read has found
-    /// it. Each period is returned only once.
-    pub fn take_vanished(&mut self) -> Option<Range<Time>> {
-        self.vanished.take()
     }
 
     /// Chooses the key to read next: the least recently read key with invisible writes. Returns the time of

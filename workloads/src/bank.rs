@@ -31,6 +31,16 @@ pub struct Bank {
 const OPTIONS: &[WorkloadOption] = &options::with_lifetime(Reads.of(40, (10, 50)), 3, 150);
 /// The largest amount of a transfer.
 const MAX_MOVED: i64 = 5;
+/// More than a whole bank has. A transfer of this amount must be refused, whatever has happened before.
+const OVERDRAFT: i64 = Bank::ACCOUNTS as i64 * Bank::OPENING + 1;
+/// One in this many transfers is an overdraft, beginning with the second. An account seldom runs empty by
+/// chance.
+const OVERDRAFT_ONE_IN: u32 = 20;
+
+fn is_overdraft(invocation: &Invocation) -> bool {
+    invocation.value["amount"].as_i64() >= Some(OVERDRAFT)
+}
+
 impl Bank {
     /// The number of accounts in a bank.
     pub const ACCOUNTS: u32 = 6;
@@ -43,7 +53,8 @@ impl Bank {
         summary: "transfer money between accounts and read all accounts, each in one transaction",
         notes: "Each key is a bank with 6 accounts, numbered from 0. Each account begins with a balance of 20.\n\n\
                 A `transfer` must fail, with an error such as 22, if the account `from` has less than \
-                `amount`. `accounts` lists all 6 accounts in the order of their numbers; the example \
+                `amount`. One in 20 transfers asks for more than the bank has. \
+                `accounts` lists all 6 accounts in the order of their numbers; the example \
                 shows only one. `transfers` has the `id` of every transfer from or to that account, once \
                 and in any order.\n\n\
                 Transactions must be strictly serializable, whatever `isolation` says. So a read must \
@@ -75,7 +86,11 @@ impl Bank {
 impl KeyedWorkload for Bank {
     /// Requires a payment into the earlier source, because an empty account may refuse to pay for good.
     fn covers(write: &Invocation, earlier: &Invocation) -> bool {
-        write.value["to"] == earlier.value["from"]
+        write.value["to"] == earlier.value["from"] && !is_overdraft(write)
+    }
+
+    fn is_write(&self, invocation: &Invocation) -> bool {
+        invocation.f == "transfer" && !is_overdraft(invocation)
     }
 
     fn next(&mut self, keys: &mut Keys, context: &mut GeneratorContext<'_>) -> Next<Invocation> {
@@ -87,6 +102,7 @@ impl KeyedWorkload for Bank {
             let mut accounts: Vec<u32> = (0..Bank::ACCOUNTS).collect();
             accounts.shuffle(context.rng);
             let amount = context.rng.random_range(1..=MAX_MOVED);
+            let amount = if self.last_transfer % OVERDRAFT_ONE_IN == 2 { OVERDRAFT } else { amount };
             let value = json!({
                 "id": self.last_transfer, "from": accounts[0], "to": accounts[1], "amount": amount,
             });
@@ -172,7 +188,8 @@ mod tests {
             let number = |field: &str| invocation.value[field].as_u64().unwrap();
             assert!(ids.insert(number("id")));
             assert_ne!(number("from"), number("to"));
-            assert!((1..=5).contains(&number("amount")));
+            let amounts = if number("id") % 20 == 2 { 121..=121 } else { 1..=5 };
+            assert!(amounts.contains(&number("amount")));
             pairs.insert((number("from"), number("to")));
         }
         assert_eq!(pairs.len(), 30, "every pair of accounts");

@@ -28,6 +28,8 @@ pub struct ConsumerGroup {
     kafka: Kafka,
     last_sent: i64,
     clients: BTreeMap<usize, Client>,
+    /// Whether `kafka` learns of the acknowledged messages, so that the final polls wait for them.
+    may_lag: bool,
 }
 
 /// The state of one client, as a producer and as a member of the group.
@@ -107,7 +109,7 @@ impl ConsumerGroup {
 
     /// Creates the workload for one run.
     pub fn new() -> ConsumerGroup {
-        ConsumerGroup { kafka: Kafka::new(), last_sent: 0, clients: BTreeMap::new() }
+        ConsumerGroup { kafka: Kafka::new(), last_sent: 0, clients: BTreeMap::new(), may_lag: false }
     }
 }
 
@@ -156,6 +158,9 @@ impl Generator<Invocation> for ConsumerGroup {
     }
 
     fn update(&mut self, thread: usize, op: &Op) {
+        if self.may_lag && op.kind == Kind::Ok && op.f == "send" {
+            self.kafka.update(thread, op);
+        }
         let client = self.clients.entry(thread).or_default();
         match (op.kind, op.f.as_str()) {
             (Kind::Ok, "init") => {
@@ -250,6 +255,14 @@ impl Workload for ConsumerGroup {
     fn final_reads(&self) -> Vec<Invocation> {
         let from: Offsets = LOGS.iter().map(|log| ((*log).to_owned(), 0)).collect();
         vec![crate::kafka::poll(&from)]
+    }
+
+    fn allow_lag(&mut self) {
+        self.may_lag = true;
+    }
+
+    fn is_behind(&self, invocation: &Invocation, completion: &Op) -> bool {
+        self.kafka.is_behind(invocation, completion)
     }
 
     fn after_final(&self, invocation: &Invocation, completion: &Op) -> Option<Invocation> {

@@ -5,6 +5,7 @@ use rashomon_core::generator::{Choice, Generator, GeneratorContext, Invocation, 
 use rashomon_core::rpc::Body;
 use rashomon_core::{Op, Phase, Value};
 
+use crate::expected::Sums;
 use crate::options::Reads;
 use crate::workload::{Request, RequestExample, Workload, WorkloadInfo, expect_type};
 use crate::{Backlog, Field};
@@ -20,6 +21,7 @@ pub struct EventualCounter {
     /// The share of reads, in percent.
     reads: u64,
     backlog: Option<Backlog>,
+    expected: Option<Sums>,
 }
 
 const READS: WorkloadOption = Reads.of(33, (10, 90));
@@ -40,7 +42,7 @@ impl EventualCounter {
         ],
         options: &[WorkloadOption::PACED, READS],
         checkers: &["g-counter", "stats", "availability"],
-        make: || Box::new(EventualCounter { least: 1, reads: READS.default, backlog: None }),
+        make: || Box::new(EventualCounter::new(1)),
         ..WorkloadInfo::DEFAULT
     };
 
@@ -49,10 +51,14 @@ impl EventualCounter {
         name: "pn-counter",
         summary: "add positive and negative amounts to one counter, whose sum all nodes must return in the end",
         checkers: &["pn-counter", "stats", "availability"],
-        make: || Box::new(EventualCounter { least: -5, reads: READS.default, backlog: None }),
+        make: || Box::new(EventualCounter::new(-5)),
         fields: &[Field::required("delta").signed()],
         ..EventualCounter::GROW_ONLY
     };
+
+    fn new(least: i64) -> EventualCounter {
+        EventualCounter { least, reads: READS.default, backlog: None, expected: None }
+    }
 }
 
 fn invocation(f: &'static str, value: impl Into<Value>) -> Invocation {
@@ -70,6 +76,7 @@ impl Generator<Invocation> for EventualCounter {
     }
 
     fn update(&mut self, _thread: usize, op: &Op) {
+        self.expected.iter_mut().for_each(|expected| expected.update(op));
         self.backlog.iter_mut().for_each(|backlog| backlog.observe_counter(op));
     }
 }
@@ -95,7 +102,19 @@ impl Workload for EventualCounter {
         }
     }
 
-    fn track_backlog(&mut self, _has_settle: bool) {
+    fn allow_lag(&mut self) {
+        self.expected = Some(Sums::new());
+    }
+
+    fn is_behind(&self, _invocation: &Invocation, completion: &Op) -> bool {
+        self.expected.as_ref().is_some_and(|expected| expected.is_behind(completion))
+    }
+
+    fn converges(&self) -> bool {
+        self.expected.is_some()
+    }
+
+    fn track_backlog(&mut self) {
         // A sum that also goes down does not show which adds it contains.
         self.backlog = (self.least > 0).then(Backlog::default);
     }

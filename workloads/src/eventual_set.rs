@@ -5,8 +5,9 @@ use rashomon_core::generator::{Generator, GeneratorContext, Invocation, Next};
 use rashomon_core::rpc::Body;
 use rashomon_core::{Op, Phase, Value};
 
+use crate::expected::Sets;
 use crate::workload::{Request, RequestExample, Workload, WorkloadInfo, expect_type, list};
-use crate::{Backlog, Field};
+use crate::{Absence, Backlog, Field};
 
 /// The workloads `g-set` and `broadcast`: one set, which every node shows completely once the faults are
 /// healed and the system had time to settle. Both have the messages of Maelstrom, which has no keys.
@@ -22,6 +23,7 @@ pub struct EventualSet {
     /// The name of the request field that holds the element.
     element: &'static str,
     backlog: Option<Backlog>,
+    expected: Option<Sets>,
 }
 
 /// The mean number of elements that an operation reads when the set is large.
@@ -41,7 +43,7 @@ impl EventualSet {
             RequestExample { request: r#"{"type":"read"}"#, reply: r#"{"type":"read_ok","value":[5,7]}"# },
         ],
         checkers: &["g-set", "stats", "availability"],
-        make: || Box::new(EventualSet { last_added: 0, add: "add", element: "element", backlog: None }),
+        make: || Box::new(EventualSet::new("add", "element")),
         fields: &[Field::unique("element")],
         ..WorkloadInfo::DEFAULT
     };
@@ -63,10 +65,14 @@ impl EventualSet {
             RequestExample { request: r#"{"type":"read"}"#, reply: r#"{"type":"read_ok","value":[5,7]}"# },
         ],
         checkers: &["broadcast", "stats", "availability"],
-        make: || Box::new(EventualSet { last_added: 0, add: "broadcast", element: "message", backlog: None }),
+        make: || Box::new(EventualSet::new("broadcast", "message")),
         fields: &[Field::unique("message")],
         ..WorkloadInfo::DEFAULT
     };
+
+    fn new(add: &'static str, element: &'static str) -> EventualSet {
+        EventualSet { last_added: 0, add, element, backlog: None, expected: None }
+    }
 }
 
 fn invocation(f: &'static str, value: Value) -> Invocation {
@@ -85,7 +91,8 @@ impl Generator<Invocation> for EventualSet {
         Next::Do(context.thread(), invocation)
     }
 
-    fn update(&mut self, _thread: usize, op: &Op) {
+    fn update(&mut self, thread: usize, op: &Op) {
+        self.expected.iter_mut().for_each(|expected| expected.update(thread, op));
         self.backlog.iter_mut().for_each(|backlog| backlog.observe_set(op));
     }
 }
@@ -107,7 +114,27 @@ impl Workload for EventualSet {
         list(reply, field, "integers", Value::is_i64)
     }
 
-    fn track_backlog(&mut self, _has_settle: bool) {
+    fn allow_lag(&mut self) {
+        self.expected = Some(Sets::default());
+    }
+
+    fn is_behind(&self, _invocation: &Invocation, completion: &Op) -> bool {
+        self.expected.as_ref().is_some_and(|expected| expected.is_behind(completion))
+    }
+
+    fn take_absence(&mut self) -> Option<Absence> {
+        self.expected.as_mut()?.take_absence()
+    }
+
+    fn converges(&self) -> bool {
+        self.expected.is_some()
+    }
+
+    fn shared_state(&self, read: &Op) -> Value {
+        Sets::state(read)
+    }
+
+    fn track_backlog(&mut self) {
         self.backlog = Some(Backlog::default());
     }
 

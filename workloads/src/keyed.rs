@@ -2,9 +2,10 @@
 
 use rashomon_core::generator::{Generator, GeneratorContext, Invocation, Keys, Next};
 use rashomon_core::rpc::Body;
-use rashomon_core::{Kind, Op, Phase, Rng, Time, Value};
+use rashomon_core::{Kind, Op, Rng, Time, Value};
 
-use crate::{Backlog, Request, Workload};
+use crate::expected::Sets;
+use crate::{Absence, Backlog, Request, Workload};
 
 /// Maximum number of operations that are generated to find one with a given name.
 const MAX_DRAWS: usize = 1000;
@@ -57,7 +58,7 @@ pub trait KeyedWorkload: Default + Send + 'static {
     /// Creates the workload for one run. It replaces a key once many operations on it have an unknown
     /// outcome.
     fn over(keys: Keys) -> Box<dyn Workload> {
-        Box::new(Keyed { keys, inner: Self::default(), backlog: None })
+        Box::new(Keyed { keys, inner: Self::default(), backlog: None, expected: None })
     }
 }
 
@@ -65,6 +66,7 @@ struct Keyed<W> {
     keys: Keys,
     inner: W,
     backlog: Option<Backlog>,
+    expected: Option<Sets>,
 }
 
 impl<W: KeyedWorkload> Generator<Invocation> for Keyed<W> {
@@ -72,8 +74,12 @@ impl<W: KeyedWorkload> Generator<Invocation> for Keyed<W> {
         self.inner.next(&mut self.keys, context)
     }
 
-    fn update(&mut self, _thread: usize, op: &Op) {
+    fn update(&mut self, thread: usize, op: &Op) {
         self.backlog.iter_mut().for_each(|backlog| backlog.observe_set(op));
+        if let Some(expected) = &mut self.expected {
+            expected.prune(&self.keys);
+            expected.update(thread, op);
+        }
         if let (Kind::Info, Some(key)) = (op.kind, &op.key) {
             self.keys.info(key);
         }
@@ -98,18 +104,23 @@ impl<W: KeyedWorkload> Workload for Keyed<W> {
     }
 
     fn final_reads(&self) -> Vec<Invocation> {
-        let mut reads = self.inner.final_reads(&self.keys);
-        // Where work can be queued, only a final read proves a loss, so the checker must recognise it.
-        if self.backlog.is_some() {
-            for read in &mut reads {
-                read.value = Phase::Final.into();
-            }
-        }
-        reads
+        self.inner.final_reads(&self.keys)
     }
 
-    fn track_backlog(&mut self, has_settle: bool) {
-        self.backlog = (W::IS_SET && has_settle).then(Backlog::default);
+    fn allow_lag(&mut self) {
+        self.expected = W::IS_SET.then(Sets::default);
+    }
+
+    fn is_behind(&self, _invocation: &Invocation, completion: &Op) -> bool {
+        self.expected.as_ref().is_some_and(|expected| expected.is_behind(completion))
+    }
+
+    fn take_absence(&mut self) -> Option<Absence> {
+        self.expected.as_mut()?.take_absence()
+    }
+
+    fn track_backlog(&mut self) {
+        self.backlog = W::IS_SET.then(Backlog::default);
     }
 
     fn backlog(&mut self) -> Option<&mut Backlog> {

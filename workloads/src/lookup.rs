@@ -1,9 +1,11 @@
 //! Lookups: which node owns a key.
 
+use std::collections::BTreeSet;
+
 use rand::RngExt;
 use rashomon_core::generator::{Generator, GeneratorContext, Invocation, Next};
 use rashomon_core::rpc::Body;
-use rashomon_core::{Op, Phase, Value};
+use rashomon_core::{Kind, Op, Phase, Value};
 use serde_json::json;
 
 use crate::workload::{Request, RequestExample, Workload, WorkloadInfo, expect_type};
@@ -11,8 +13,11 @@ use crate::workload::{Request, RequestExample, Workload, WorkloadInfo, expect_ty
 /// The workload `lookup`: clients ask every node for the owners of the same keys.
 ///
 /// The final lookups are invoked with [`Phase::Final`], and only they must name the right owner.
-#[derive(Debug)]
-pub struct Lookup;
+#[derive(Debug, Default)]
+pub struct Lookup {
+    /// The positions of the nodes that have answered, if the run waits for the ring.
+    ring: Option<BTreeSet<u64>>,
+}
 
 /// The number of keys: enough that each of a few nodes owns some.
 const KEYS: u32 = 32;
@@ -35,7 +40,7 @@ impl Lookup {
             reply: r#"{"type":"lookup_ok","position":7,"owner":["n3",9],"asked":["n1",2],"hops":1}"#,
         }],
         checkers: &["lookup-agreement", "stats", "availability"],
-        make: || Box::new(Lookup),
+        make: || Box::<Lookup>::default(),
         // Final lookups must agree, and a failover changes the owners of keys.
         allows_failover: false,
         ..WorkloadInfo::DEFAULT
@@ -48,7 +53,11 @@ impl Generator<Invocation> for Lookup {
         Next::Do(context.thread(), Invocation::new("lookup", key, Value::Null))
     }
 
-    fn update(&mut self, _thread: usize, _op: &Op) {}
+    fn update(&mut self, _thread: usize, op: &Op) {
+        if let Some(ring) = self.ring.as_mut().filter(|_| op.kind == Kind::Ok) {
+            ring.extend(op.value["asked"][1].as_u64());
+        }
+    }
 }
 
 impl Workload for Lookup {
@@ -73,6 +82,24 @@ impl Workload for Lookup {
         Ok(json!({ "position": position, "owner": owner, "asked": asked, "hops": field("hops") }))
     }
 
+    fn allow_lag(&mut self) {
+        self.ring = Some(BTreeSet::new());
+    }
+
+    /// Whether a node that has answered is closer to the key than the owner that the lookup names.
+    fn is_behind(&self, _invocation: &Invocation, Op { value, .. }: &Op) -> bool {
+        let [key, owner] = [&value["position"], &value["owner"][1]].map(|at| at.as_u64().unwrap_or_default());
+        self.ring.iter().flatten().any(|node| node.wrapping_sub(key) < owner.wrapping_sub(key))
+    }
+
+    fn converges(&self) -> bool {
+        self.ring.is_some()
+    }
+
+    fn shared_state(&self, read: &Op) -> Value {
+        read.value["owner"].clone()
+    }
+
     fn final_reads(&self) -> Vec<Invocation> {
         (0..KEYS).map(|key| Invocation::new("lookup", key.to_string(), Phase::Final)).collect()
     }
@@ -86,7 +113,7 @@ mod tests {
     fn a_reply_names_nodes_with_their_positions() {
         let response = |text: &str| {
             let reply = serde_json::from_str(text).unwrap();
-            Lookup.response(&Invocation::new("lookup", "0", Value::Null), &reply)
+            Lookup::default().response(&Invocation::new("lookup", "0", Value::Null), &reply)
         };
         let reply = response(r#"{"type":"lookup_ok","position":7,"owner":["n3",9],"asked":["n1",2]}"#);
         assert_eq!(reply, Ok(json!({ "position": 7, "owner": ["n3", 9], "asked": ["n1", 2], "hops": null })));

@@ -5,6 +5,7 @@ use rashomon_core::rpc::Body;
 use rashomon_core::{Kind, Op, Rng, Value};
 
 use crate::Field;
+use crate::expected::Queues;
 use crate::options::{self, Reads};
 use crate::workload::{Request, RequestExample, ValuesPerReply, Workload, WorkloadInfo, expect_type};
 
@@ -19,6 +20,7 @@ use crate::workload::{Request, RequestExample, ValuesPerReply, Workload, Workloa
 pub struct Queue {
     keys: Keys,
     last_enqueued: i64,
+    expected: Option<Queues>,
 }
 
 /// A `dequeue` counts as a read. Histories must be short, because the order is hard to check if some dequeues
@@ -34,9 +36,9 @@ impl Queue {
         summary: "put unique elements into queues, and take each out exactly once, in any order",
         notes: "If the queue is empty, `dequeue` returns `null`. An element that was dequeued must never be \
                 returned again, even if the reply did not reach the client.\n\n\
-                At the end of the run, clients dequeue through each node until it returns `null`. An \
-                acknowledged element that has not come out by then is lost, unless a `dequeue` with an \
-                unknown outcome may have taken it.",
+                At the end of the run, clients dequeue through each node until it returns `null`. If an \
+                acknowledged element has not come out, they keep asking for `settle` plus `recovery-timeout`. \
+                It is then lost, unless a `dequeue` with an unknown outcome may have taken it.",
         ops: &["enqueue", "dequeue"],
         requests: &[
             RequestExample {
@@ -79,7 +81,7 @@ impl Queue {
 
     /// Creates the workload for one run.
     pub fn new() -> Queue {
-        Queue { keys: Keys::of(OPTIONS).with_max_infos(MAX_INFOS), last_enqueued: 0 }
+        Queue { keys: Keys::of(OPTIONS).with_max_infos(MAX_INFOS), last_enqueued: 0, expected: None }
     }
 }
 
@@ -105,7 +107,8 @@ impl Generator<Invocation> for Queue {
         Next::Do(context.thread(), invocation)
     }
 
-    fn update(&mut self, _thread: usize, op: &Op) {
+    fn update(&mut self, thread: usize, op: &Op) {
+        self.expected.iter_mut().for_each(|expected| expected.update(thread, op, &self.keys));
         if let (Kind::Info, Some(key)) = (op.kind, &op.key) {
             self.keys.info(key);
         }
@@ -147,6 +150,15 @@ impl Workload for Queue {
 
     fn final_reads(&self) -> Vec<Invocation> {
         self.keys.all().iter().map(|key| dequeue(key)).collect()
+    }
+
+    fn allow_lag(&mut self) {
+        self.expected = Some(Queues::default());
+    }
+
+    fn is_behind(&self, _invocation: &Invocation, completion: &Op) -> bool {
+        completion.value.is_null()
+            && self.expected.as_ref().is_some_and(|expected| expected.misses_elements(completion))
     }
 
     /// Another dequeue, until the queue is empty.

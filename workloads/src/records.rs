@@ -9,8 +9,9 @@ use rashomon_core::rpc::{Body, MISSING, Meaning, PENDING};
 use rashomon_core::{Kind, Op, Time, Value};
 use serde_json::json;
 
+use crate::expected::Sightings;
 use crate::workload::{Request, RequestExample, ValuesPerReply, Workload, WorkloadInfo, expect_type};
-use crate::{Backlog, Field, Register};
+use crate::{Absence, Backlog, Field, Register};
 
 /// Values begin above this number, so that they differ from serial ids, and are long enough for a title.
 const FIRST: i64 = 1000;
@@ -38,6 +39,7 @@ pub struct Records {
     backlog: Backlog,
     /// The first write-once keys whose write was aborted. The final reads must not find them.
     aborted: Vec<i64>,
+    sightings: Option<Sightings>,
 }
 
 #[derive(Debug, Default)]
@@ -47,10 +49,6 @@ struct Record {
     /// Whether a fetch has found the record complete. If not, the run is still waiting for it, or has given
     /// up.
     is_seen: bool,
-    /// Whether any fetch has found the record, even before a crash.
-    was_found: bool,
-    /// Since when fetches no longer find it. A crash begins this period anew.
-    missing_since: Option<Time>,
 }
 
 impl Records {
@@ -156,8 +154,13 @@ impl Generator<Invocation> for Records {
         Next::Do(context.thread(), invocation)
     }
 
-    fn update(&mut self, _thread: usize, op: &Op) {
+    fn update(&mut self, thread: usize, op: &Op) {
         let Some(number) = number(op.key.as_ref()) else { return };
+        let is_fetch = op.f == self.backlog_operation();
+        if let Some(sightings) = &mut self.sightings {
+            let is_found = !op.value.is_null() && op.value.get(MISSING).is_none();
+            sightings.update(thread, op, is_fetch.then(|| is_found.then_some(number).into_iter().collect()));
+        }
         let is_aborted =
             op.kind == Kind::Fail && op.error_code().is_some_and(|code| code.meaning() == Meaning::Answered);
         if op.f == "write" && is_aborted && self.aborted.len() < MAX_ABORTED {
@@ -173,12 +176,6 @@ impl Generator<Invocation> for Records {
             self.due.push_back(number);
         } else if let Some(record) = self.by_value.get_mut(&number) {
             record.is_seen |= is_complete(&op.value);
-            if !op.value.is_null() && op.value.get(MISSING).is_none() {
-                record.was_found = true;
-                record.missing_since = None;
-            } else if record.was_found {
-                self.backlog.vanished = Some(*record.missing_since.get_or_insert(op.time)..op.time);
-            }
             self.backlog.read(op, |_| is_complete(&op.value));
         }
     }
@@ -239,7 +236,6 @@ impl Workload for Records {
 
     /// A crash most likely loses the latest records, so the next recovery check must fetch them again.
     fn observe_crash(&mut self) {
-        self.by_value.values_mut().for_each(|record| record.missing_since = None);
         for (number, record) in self.by_value.iter_mut().rev().take(RECENT) {
             if std::mem::take(&mut record.is_seen) {
                 self.backlog.insert(Some(number.to_string()), *number, record.acknowledged);
@@ -256,6 +252,14 @@ impl Workload for Records {
 
     fn final_reads(&self) -> Vec<Invocation> {
         self.by_value.keys().chain(&self.aborted).map(|number| self.fetch(*number)).collect()
+    }
+
+    fn allow_lag(&mut self) {
+        self.sightings = Some(Sightings::default());
+    }
+
+    fn take_absence(&mut self) -> Option<Absence> {
+        self.sightings.as_mut()?.take_absence()
     }
 
     fn is_behind(&self, _invocation: &Invocation, completion: &Op) -> bool {

@@ -7,6 +7,7 @@ use rashomon_core::rpc::Body;
 use rashomon_core::{Kind, Op, Rng, Value};
 
 use crate::Field;
+use crate::expected::Versions;
 use crate::latest::LatestWrites;
 use crate::numbers::Numbers;
 use crate::options::{self, Reads};
@@ -28,6 +29,8 @@ pub struct Register {
     guard: Option<OverwriteGuard>,
     /// For a program whose reads must not be stale.
     latest: Option<LatestWrites>,
+    /// For a program whose reads may be stale.
+    expected: Option<Versions>,
     may_be_stale: bool,
     has_cas: bool,
     /// For a program, the number of `cas` operations on keys with a known value.
@@ -142,6 +145,7 @@ impl Register {
             numbers: Numbers::default(),
             guard: None,
             latest: None,
+            expected: None,
             may_be_stale: false,
             has_cas: true,
             cas_count: None,
@@ -231,6 +235,7 @@ impl Generator<Invocation> for Register {
         if let Some(latest) = &mut self.latest {
             latest.update(thread, op);
         }
+        self.expected.iter_mut().for_each(|expected| expected.update(thread, op, &self.keys));
         let seen = match (op.kind, op.f.as_str()) {
             (Kind::Info, _) => return self.keys.info(key),
             (Kind::Ok, "read" | "write") => &op.value,
@@ -296,9 +301,14 @@ impl Workload for Register {
         keys.into_iter().map(|key| Invocation::new("read", key, Value::Null)).collect()
     }
 
-    /// A stale read is a violation anyway. Its repetitions show whether the node only lags.
+    fn allow_lag(&mut self) {
+        self.expected = self.may_be_stale.then(Versions::default);
+    }
+
+    /// Where a stale read is a violation anyway, its repetitions show whether the node only lags.
     fn is_behind(&self, _invocation: &Invocation, completion: &Op) -> bool {
         self.latest.as_ref().is_some_and(|latest| latest.is_stale(completion))
+            || self.expected.as_ref().is_some_and(|expected| expected.is_behind(completion))
     }
 }
 

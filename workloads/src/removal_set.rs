@@ -7,11 +7,11 @@ use rashomon_core::generator::{Choice, Generator, GeneratorContext, Invocation, 
 use rashomon_core::rpc::Body;
 use rashomon_core::{Kind, Op, Phase, Rng, Value};
 
-use crate::Field;
-use crate::Set;
+use crate::expected::Sets;
 use crate::keyed::KeyedWorkload;
 use crate::options::{self, Reads};
 use crate::workload::{Request, RequestExample, ValuesPerReply, Workload, WorkloadInfo, expect_type};
+use crate::{Absence, Field, Set};
 
 /// The workload `or-set`: every element is added once, and most are removed once, after their add was
 /// acknowledged.
@@ -26,6 +26,7 @@ pub struct RemovalSet {
     last_added: i64,
     /// The elements of each set whose add was acknowledged, and which no operation removes yet.
     present: BTreeMap<String, Vec<Value>>,
+    expected: Option<Sets>,
 }
 
 const OPTIONS: &[WorkloadOption] = &options::keyed(Reads.of(20, (10, 80)), 3);
@@ -61,7 +62,7 @@ impl RemovalSet {
         checkers: &["or-set", "stats", "availability"],
         make: || {
             let (keys, present) = (Keys::of(OPTIONS), BTreeMap::new());
-            Box::new(RemovalSet { keys, set: Set::default(), last_added: 0, present })
+            Box::new(RemovalSet { keys, set: Set::default(), last_added: 0, present, expected: None })
         },
         values_per_reply: Some(ValuesPerReply::OfKeys(1)),
         fields: &[Field::unique("add.element")],
@@ -92,7 +93,11 @@ impl Generator<Invocation> for RemovalSet {
         Next::Do(context.thread(), invocation)
     }
 
-    fn update(&mut self, _thread: usize, op: &Op) {
+    fn update(&mut self, thread: usize, op: &Op) {
+        if let Some(expected) = &mut self.expected {
+            expected.prune(&self.keys);
+            expected.update(thread, op);
+        }
         let Some(key) = &op.key else { return };
         match (op.kind, op.f.as_str()) {
             (Kind::Info, _) => self.keys.info(key),
@@ -131,6 +136,26 @@ impl Workload for RemovalSet {
 
     fn is_write(&self, invocation: &Invocation) -> bool {
         invocation.f == "add"
+    }
+
+    fn allow_lag(&mut self) {
+        self.expected = Some(Sets::default());
+    }
+
+    fn is_behind(&self, _invocation: &Invocation, completion: &Op) -> bool {
+        self.expected.as_ref().is_some_and(|expected| expected.is_behind(completion))
+    }
+
+    fn take_absence(&mut self) -> Option<Absence> {
+        self.expected.as_mut()?.take_absence()
+    }
+
+    fn converges(&self) -> bool {
+        self.expected.is_some()
+    }
+
+    fn shared_state(&self, read: &Op) -> Value {
+        Sets::state(read)
     }
 
     fn final_reads(&self) -> Vec<Invocation> {

@@ -9,6 +9,7 @@ use rashomon_core::rpc::Body;
 use rashomon_core::{Kind, Op, Rng, Value};
 use serde_json::json;
 
+use crate::expected::Versions;
 use crate::numbers::Numbers;
 use crate::options::{self, Reads};
 use crate::overwrites::{Access, OverwriteGuard};
@@ -33,6 +34,7 @@ pub struct Transactions {
     write: &'static str,
     /// The keys and values of the writes that a user has entered in `rashomon shell`.
     typed: BTreeSet<(u64, i64)>,
+    expected: Option<Versions>,
 }
 
 /// Each step of a transaction counts as an operation in the life of its key. Most cycles need two keys, and
@@ -96,7 +98,14 @@ impl Transactions {
 
     fn new(write: &'static str) -> Transactions {
         let keys = Keys::of(OPTIONS);
-        Transactions { keys, numbers: Numbers::default(), guard: None, write, typed: BTreeSet::new() }
+        Transactions {
+            keys,
+            numbers: Numbers::default(),
+            guard: None,
+            write,
+            typed: BTreeSet::new(),
+            expected: None,
+        }
     }
 
     fn max_length(&self) -> usize {
@@ -160,6 +169,7 @@ impl Generator<Invocation> for Transactions {
             let access = |micro_op: &Value| Some((micro_op[1].as_u64()?, micro_op[0] != "r"));
             guard.update(thread, op.kind, || Access::of(micro_ops(&op.value).iter().filter_map(access)));
         }
+        self.expected.iter_mut().for_each(|expected| expected.update(thread, op, &self.keys));
         if op.kind == Kind::Info {
             for micro_op in micro_ops(&op.value) {
                 self.keys.info(&micro_op[1].to_string());
@@ -234,6 +244,14 @@ impl Workload for Transactions {
         Some(transaction(
             micro_ops(&write.value).iter().map(|micro_op| read(&micro_op[1].to_string())).collect(),
         ))
+    }
+
+    fn allow_lag(&mut self) {
+        self.expected = Some(Versions::default());
+    }
+
+    fn is_behind(&self, _invocation: &Invocation, completion: &Op) -> bool {
+        self.expected.as_ref().is_some_and(|expected| expected.is_behind(completion))
     }
 
     fn final_reads(&self) -> Vec<Invocation> {

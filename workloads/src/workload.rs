@@ -8,9 +8,9 @@ pub use rashomon_core::rpc::RequestExample;
 use rashomon_core::{Kind, NodeId, Op, ParseError, Rng, Value};
 
 use crate::{
-    AckQueue, AppendOnly, Backlog, Bank, Batch, Cluster, Consensus, ConsumerGroup, Counter, Echo, Effects,
-    Election, EventualCounter, EventualSet, Field, Files, Kafka, Lock, Lookup, Mutex, Queue, Records,
-    Register, RemovalSet, Set, Stream, Transactions, UniqueIds, Watch, Znodes,
+    Absence, AckQueue, AppendOnly, Backlog, Bank, Batch, Cluster, Consensus, ConsumerGroup, Counter, Echo,
+    Effects, Election, EventualCounter, EventualSet, Field, Files, Kafka, Lock, Lookup, Mutex, Queue,
+    Records, Register, RemovalSet, Set, Stream, Transactions, UniqueIds, Watch, Znodes,
 };
 
 /// A request body, and whether the request only reads.
@@ -94,10 +94,19 @@ pub trait Workload: Generator<Invocation> {
     fn test_storage(&mut self) {}
 
     /// Starts tracking the [`backlog`](Self::backlog), if writes may take a while to become visible.
-    /// `has_settle` says whether the system declares a `settle` time; some workloads allow such a delay only
-    /// then.
     #[doc(hidden)]
-    fn track_backlog(&mut self, _has_settle: bool) {}
+    fn track_backlog(&mut self) {}
+
+    /// Called before the first operation if `settle` may not be long enough for the system. The workload then
+    /// follows what its final reads must find, so that the run can [wait for it](Self::is_behind).
+    #[doc(hidden)]
+    fn allow_lag(&mut self) {}
+
+    /// If a recent read has shown data again that its node had lacked, returns for how long it was missing.
+    #[doc(hidden)]
+    fn take_absence(&mut self) -> Option<Absence> {
+        None
+    }
 
     /// The acknowledged writes that no read has shown yet.
     #[doc(hidden)]
@@ -147,6 +156,12 @@ pub trait Workload: Generator<Invocation> {
         self.final_reads()
     }
 
+    /// The operations with which these clients give up their [state](Self::has_state) before the final reads.
+    #[doc(hidden)]
+    fn last_operations(&self) -> Vec<(usize, Invocation)> {
+        Vec::new()
+    }
+
     /// A read of every key, for the end of a run when all faults are healed. Each is done through every node.
     fn final_reads(&self) -> Vec<Invocation>;
 
@@ -166,11 +181,39 @@ pub trait Workload: Generator<Invocation> {
         Vec::new()
     }
 
-    /// Whether a successful final read lacks work that may still appear. The run then repeats the read for a
-    /// while. If the read has no argument, the last time is with `Phase::Final`.
+    /// A last round of final reads, for the objects that a correct system may keep blocked for good. If one of
+    /// them keeps failing, the verdict is unknown.
+    #[doc(hidden)]
+    fn indeterminate_reads(&self) -> Vec<Invocation> {
+        Vec::new()
+    }
+
+    /// Whether a step of the final reads only prepares a later one. Neither its success nor its failure
+    /// counts.
+    #[doc(hidden)]
+    fn is_preparation(&self, _invocation: &Invocation) -> bool {
+        false
+    }
+
+    /// Whether a successful final read lacks work that may still appear. The run then repeats the read until
+    /// its wait for missing data is over. If the read has no argument, the last time is with `Phase::Final`.
     #[doc(hidden)]
     fn is_behind(&self, _invocation: &Invocation, _completion: &Op) -> bool {
         false
+    }
+
+    /// Whether the nodes may need time to agree. A checker believes each read with `Phase::Final`, so the run
+    /// first repeats the final reads without that argument, until none is behind and all nodes agree.
+    #[doc(hidden)]
+    fn converges(&self) -> bool {
+        false
+    }
+
+    /// The part of a read's result on which all nodes must agree in the end, if the workload
+    /// [converges](Self::converges).
+    #[doc(hidden)]
+    fn shared_state(&self, read: &Op) -> Value {
+        read.value.clone()
     }
 
     /// Takes the text that the user gives with `--input`, or says what is wrong with it. `None` if it needs

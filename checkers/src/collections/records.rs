@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use rashomon_core::history::Pair;
 use rashomon_core::rpc::{MISSING, PENDING};
-use rashomon_core::{History, Kind, Phase, Validity, Value, Verdict};
+use rashomon_core::{History, Kind, Phase, Value, Verdict};
 
 use crate::Budget;
 use crate::anomalies::{Anomalies, Decide, by_key, completed, wrong};
@@ -24,12 +24,8 @@ use crate::undecided::Undecided;
 ///
 /// Each is *invalid*. Otherwise the verdict is *unknown* unless there are acknowledged records, and the last
 /// fetch of each has found it complete.
-#[derive(Clone, Debug, Default)]
-pub struct Records {
-    /// Whether fetches are known not to lag. Then a record that disappears for a while makes the verdict
-    /// *unknown*: that is either a bug, or a cache that the system file does not mention.
-    pub never_lags: bool,
-}
+#[derive(Clone, Copy, Debug, Default)]
+pub struct Records;
 
 /// Checks that every acknowledged `write` can be read in the end, and that no `read` has another value.
 ///
@@ -147,21 +143,6 @@ fn first_final<'h>(
     Some((fetches[at], [&[create, fetches[at]], change].concat()))
 }
 
-/// Whether a record disappeared: a fetch found it, and two later fetches did not, although the system
-/// acknowledged another record between these two. `creates` has the acknowledged creates of all records, in
-/// the order of their completion.
-fn has_vanished(fetches: &[Pair<'_>], creates: &[Pair<'_>]) -> bool {
-    let Some(found) = fetches.iter().filter(|fetch| is_complete(fetch)).map(completed).min() else {
-        return false;
-    };
-    fetches.split(|fetch| fetch.invoke.index < found || !has(fetch, MISSING)).any(|missing| {
-        let [first, .., last] = missing else { return false };
-        let later = &creates[creates.partition_point(|create| completed(create) < completed(first))..];
-        let mut between = later.iter().take_while(|create| completed(create) < last.invoke.index);
-        between.any(|create| create.invoke.index > completed(first))
-    })
-}
-
 impl Decide for WriteOnce {
     fn name(&self) -> &'static str {
         "write-once"
@@ -256,18 +237,6 @@ impl Decide for Records {
             _ => Ok("; no fetch returned a value, so only ids and states were checked"),
         };
         let counts = [("records", records.len()), ("found", found), ("late", late)];
-        let verdict = anomalies.conclude(self.name(), &ORDER, &facts, tested, &counts);
-        let creates: Vec<Pair<'_>> = records.iter().map(|(create, _)| *create).collect();
-        if verdict.valid == Validity::Valid
-            && self.never_lags
-            && let Some((create, _)) = records.iter().find(|(_, fetches)| has_vanished(fetches, &creates))
-        {
-            return Err(Undecided::inconclusive(&format!(
-                "record {} was found, then missing while new records were accepted, and then found again. \
-                 If reads may be stale, as with a cache or replicas, set `settle`",
-                create.invoke.value
-            )));
-        }
-        Ok(verdict)
+        Ok(anomalies.conclude(self.name(), &ORDER, &facts, tested, &counts))
     }
 }

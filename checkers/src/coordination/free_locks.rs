@@ -47,10 +47,11 @@ impl Checker for FreeLocks {
     }
 }
 
-/// Whether an event belongs to a `release` by a client that does not hold the lock. A service may answer
-/// such a request in any way, but the lock must stay with its holder.
-pub(crate) fn is_foreign_release(invoke: &Op) -> bool {
-    invoke.f == "release" && invoke.value["holds"] == false
+/// Whether an event belongs to a client that does not count as a holder of the lock. A service may answer a
+/// `release` of such a client in any way, but the lock must stay with its holder. An `acquire` is marked in
+/// this way only at the end of a run, after the lock was released in the names of its possible holders.
+pub(crate) fn is_foreign(invoke: &Op) -> bool {
+    invoke.value["holds"] == false
 }
 
 #[derive(Default)]
@@ -86,7 +87,7 @@ impl Recorder for Locks {
     }
 
     fn invoke(&mut self, invoke: &Op) -> usize {
-        if invoke.f == "acquire" {
+        if invoke.f == "acquire" && !is_foreign(invoke) {
             let lock = self.by_key.entry(invoke.key.clone()).or_default();
             lock.alone = (lock.claims == 0).then_some(invoke.index);
             lock.claims += 1;
@@ -95,7 +96,7 @@ impl Recorder for Locks {
     }
 
     fn record(&mut self, _number: usize, pair: &Pair<'_>) -> Result<(), String> {
-        let Some(completion) = pair.completion.filter(|_| !is_foreign_release(pair.invoke)) else {
+        let Some(completion) = pair.completion.filter(|_| !is_foreign(pair.invoke)) else {
             return Ok(());
         };
         let lock = self.by_key.entry(pair.invoke.key.clone()).or_default();

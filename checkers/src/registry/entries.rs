@@ -171,7 +171,7 @@ pub(super) static CHECKERS: &[CheckerEntry] = &[
         .provisional(UNSETTLED_COUNTER)
         .of("counter"),
     CheckerEntry::new("unique-ids", |_| Box::new(UniqueIds)),
-    CheckerEntry::new("records", |setup| Box::new(Records { never_lags: setup.never_lags }))
+    CheckerEntry::new("records", |_| Box::new(Records))
         .provisional(&["lost-record", "unfinished-job"])
         .of("record")
         .on(Data::Registers),

@@ -79,8 +79,6 @@ pub(crate) struct Setup<'a> {
     /// Whether the history comes from our `bank` workload, in which transfers have ids and all banks start
     /// with the same balances.
     pub(crate) has_transfer_ids: bool,
-    /// Whether reads are known not to lag.
-    pub(crate) never_lags: bool,
 }
 
 impl Setup<'_> {
@@ -93,7 +91,6 @@ impl Setup<'_> {
         format: Format::Jsonl,
         nil_reads_anything: false,
         has_transfer_ids: true,
-        never_lags: false,
     };
 
     /// The checker of linearizability for a model.
@@ -154,12 +151,7 @@ impl CheckerEntry {
 
     /// The checker for histories that our own workloads record. `isolation` defaults to the strongest level.
     pub fn checker(&self, isolation: Option<Level>) -> Box<dyn Checker> {
-        self.checker_of_system(isolation, false)
-    }
-
-    /// Like [`Self::checker`], for a system whose reads may be known not to lag.
-    pub fn checker_of_system(&self, isolation: Option<Level>, never_lags: bool) -> Box<dyn Checker> {
-        (self.build)(&Setup { name: self.name, isolation, never_lags, ..Setup::RUN })
+        (self.build)(&Setup { name: self.name, isolation, ..Setup::RUN })
     }
 
     /// Whether its objects can begin with this value.

@@ -1,7 +1,5 @@
 //! Records with ids that the server makes.
 
-use rashomon_checkers::collections::records::Records;
-use rashomon_checkers::{Budget, Checker, notation};
 use rashomon_core::Validity;
 
 use crate::verdicts::{assert_invalid, assert_respects_budget, assert_unknown, check};
@@ -55,23 +53,6 @@ fn a_record_that_was_not_fetched_proves_nothing() {
     assert_unknown(RECORDS, &(fetches(&[(false, "7")]) + &other), "some records have no final fetch");
     assert_unknown(RECORDS, &CREATE.repeat(2), "a key of its own");
     assert_respects_budget(RECORDS, CREATE);
-}
-
-#[test]
-fn a_record_has_vanished_only_if_it_was_found_and_the_system_went_on_without_it() {
-    let fetch = |result| format!("0 invoke fetch null key=7\n0 ok fetch {result} key=7\n");
-    let other = fetches(&[(true, "7")]).replace('7', "8").replace('1', "2");
-    let has_vanished = |first, between: &str| {
-        let history =
-            [CREATE, &fetch(first), &fetch(MISSING), between, &fetch(MISSING), &fetch("7")].concat();
-        let verdict = check(RECORDS, &history);
-        assert_eq!(verdict.valid, Validity::Valid);
-        let without_lag = Records { never_lags: true };
-        without_lag.check(&notation::history(&history), &Budget::unlimited()).valid == Validity::Unknown
-    };
-    assert!(has_vanished("7", &other));
-    assert!(!has_vanished("7", ""), "the server may still be starting");
-    assert!(!has_vanished(MISSING, &other), "the record is only late");
 }
 
 #[test]

@@ -18,9 +18,6 @@ pub struct Origin {
     /// The isolation level. By default, the strongest.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub isolation: Option<String>,
-    /// Whether every read must show each write that was acknowledged before it.
-    #[serde(skip_serializing_if = "std::ops::Not::not")]
-    pub never_lags: bool,
 }
 
 impl Origin {

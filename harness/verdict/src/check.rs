@@ -182,7 +182,7 @@ pub(crate) fn checker(
     if let Some(checker) = own.iter().find(|checker| checker.name == name) {
         return Some((checker.make)());
     }
-    Some(find(name)?.checker_of_system(rules.isolation, rules.never_lags()))
+    Some(find(name)?.checker(rules.isolation))
 }
 
 /// The result of a checker that this program does not have.

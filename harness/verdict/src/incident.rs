@@ -2,6 +2,7 @@
 //! mean.
 
 use std::fmt;
+use std::time::Duration;
 
 use rashomon_core::{Cause, NodeId, Problem};
 use serde::{Deserialize, Serialize};
@@ -54,6 +55,12 @@ pub enum Incident {
     LoadStopped,
     /// Writes after the final reads did not appear.
     LastWritesMissing { writes: String },
+    /// A node lacked data for longer than `settle`, and showed it both before and afterwards.
+    Reappeared { node: NodeId, missing: Duration },
+    /// The nodes had agreed on all data, but their final reads did not.
+    UnsteadyFinalReads,
+    /// A lock that a client may still hold could not be acquired in the end.
+    StaysTaken { symptom: String },
     /// A worker thread of an async runtime panicked during a test in Rust.
     WorkerPanicked { message: String },
     /// The trials ended because acknowledged work did not appear.
@@ -99,6 +106,9 @@ impl Incident {
             | Incident::UnconfirmedOutage
             | Incident::WorkerPanicked { .. }
             | Incident::LoadStopped
+            | Incident::Reappeared { .. }
+            | Incident::UnsteadyFinalReads
+            | Incident::StaysTaken { .. }
             | Incident::LastWritesMissing { .. } => Cause::Inconclusive,
             Incident::EndedByMissingWork
             | Incident::TestsUnobserved
@@ -191,6 +201,22 @@ impl fmt::Display for Incident {
             Incident::LastWritesMissing { writes } => {
                 write!(f, "inconclusive: {writes} after the final reads did not appear")
             }
+            Incident::Reappeared { node, missing } => write!(
+                f,
+                "inconclusive: {node} had shown a write, then lacked it for {:.1} s, and then showed it \
+                 again. If reads may be that stale, as with a cache or a slow start, raise `settle`",
+                missing.as_secs_f64()
+            ),
+            Incident::UnsteadyFinalReads => write!(
+                f,
+                "inconclusive: the nodes had agreed on all writes, but their final reads were different \
+                 again. If a node reads from copies that lag, raise `settle`"
+            ),
+            Incident::StaysTaken { symptom } => write!(
+                f,
+                "inconclusive: a lock stayed taken after a `release` in the name of each possible owner: \
+                 {symptom}. That is a bug, unless only the connection of its holder can release a lock"
+            ),
             Incident::EndedByMissingWork => {
                 write!(f, "vacuous: the faults ended early, since some acknowledged work did not appear")
             }

@@ -12,7 +12,7 @@ use rashomon_core::{Anomaly, Cause, Class, Validity, Value, Verdict};
 use crate::{Record, Rules, starvation};
 
 /// The final reads report these only after they have waited for the missing key.
-const AWAITED_LOSSES: [&str; 2] = ["lost-write", "lost-record"];
+const AWAITED_LOSSES: [&str; 3] = ["lost-write", "lost-record", "lost-element"];
 
 /// Whether this checker's anomaly of that name may be undone.
 fn is_provisional(row: &Verdict, anomaly: &str) -> bool {

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use rashomon_checkers::isolation::Level;
 use rashomon_core::{
-    AnyProbe, FaultKind, FaultName, Invariant, NodeId, NodeNames, Origin, Role, RoleInfo, Roles, Serves,
+    AnyProbe, FaultKind, FaultName, Invariant, NodeId, NodeNames, Origin, Role, RoleInfo, Roles,
 };
 use rashomon_plan::{KnownEntry, Plan};
 use serde::{Deserialize, Serialize};
@@ -43,7 +43,6 @@ pub struct Rules {
     pub(crate) is_durable: bool,
     /// Whether a fault or a scenario may end a process.
     pub(crate) may_restart: bool,
-    pub(crate) has_one_server: bool,
     /// Whether the nodes are pods, or run on other hosts.
     pub(crate) has_remote_nodes: bool,
     pub(crate) has_clients: bool,
@@ -72,7 +71,6 @@ impl Rules {
     pub fn of(plan: &Plan, checkers: &[&str], invariants: &[Invariant<AnyProbe>]) -> Rules {
         let system = &plan.system;
         let kinds = Vec::from_iter(plan.kinds());
-        let servers = system.roles.iter().filter(|role| role.serves != Serves::Nothing);
         let roles = plan.roles();
         Rules {
             guarantees: Guarantees::of(plan),
@@ -101,7 +99,6 @@ impl Rules {
             is_durable: system.durable,
             may_restart: !plan.scenarios.is_empty()
                 || kinds.iter().any(|kind| kind.ends_process() || kind.is_custom() || kind.is_connection()),
-            has_one_server: plan.nodes == 1 || servers.map(|role| role.at_most).eq([1]),
             has_remote_nodes: plan.is_exclusive(),
             has_clients: plan.has_clients(),
             has_custom_workload: plan.custom_workload().is_some(),
@@ -116,18 +113,12 @@ impl Rules {
         }
     }
 
-    /// Whether reads are known not to lag. Without `settle`, that holds only for a single server.
-    pub fn never_lags(&self) -> bool {
-        self.settle.is_zero() && self.has_one_server
-    }
-
     /// The rules for the history alone, for its header. `plan` is the one that these rules come from.
     pub fn origin(&self, plan: &Plan) -> Origin {
         Origin {
             workload: Some(plan.workload.clone()),
             checkers: Some(self.checkers.clone()),
             isolation: self.isolation.map(|level| level.to_string()),
-            never_lags: self.never_lags(),
         }
     }
 

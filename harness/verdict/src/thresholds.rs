@@ -18,9 +18,6 @@ pub const SUPERVISION_TIME: Duration = Duration::from_mins(1);
 /// A replica may lag for this long even if `settle` is shorter. Few system files declare the lag of an
 /// ordinary asynchronous copy.
 pub const MIN_LAG: Duration = Duration::from_secs(1);
-/// How long reads are repeated until they show an acknowledged write, if no backlog tracks its progress. That
-/// applies to the first write of a run, and to the final reads of a register. It begins after `settle`.
-pub const MAX_REPLICA_LAG: Duration = Duration::from_secs(5);
 /// After this many exits in a row without serving a request, a node stays down. One or two may be due to a
 /// dependency that is not up yet.
 pub const MAX_FAILED_STARTS: usize = 3;

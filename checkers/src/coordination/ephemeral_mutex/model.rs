@@ -10,7 +10,7 @@ use super::EphemeralMutex;
 use super::crashes::Crashes;
 use crate::Checker;
 use crate::anomalies::{completed, wrong};
-use crate::coordination::free_locks::is_foreign_release;
+use crate::coordination::free_locks::is_foreign;
 use crate::describe::{node, returned};
 use crate::linearizable::{DataType, LockOp};
 
@@ -67,6 +67,7 @@ impl ExpiringMutex {
         for pair in history.pairs().filter(|pair| pair.outcome() != Kind::Fail) {
             let (id, client) = (pair.invoke.index, (pair.invoke.process, &pair.invoke.key));
             let (request, lock) = match (pair.invoke.f.as_str(), returned(&pair)) {
+                ("acquire" | "release", _) if is_foreign(pair.invoke) => continue,
                 ("acquire", Some(result)) => {
                     let node = node(&pair).and_then(|name| name.parse().ok());
                     let node = node.ok_or_else(|| wrong(&pair, "an acquire needs the node that replied"))?;
@@ -79,7 +80,6 @@ impl ExpiringMutex {
                     locks.insert(client, None);
                     continue;
                 }
-                ("release", _) if is_foreign_release(pair.invoke) => continue,
                 ("release", _) => match locks.get(&client) {
                     Some(Some(lock)) => (Request::Release, *lock),
                     Some(None) => continue,

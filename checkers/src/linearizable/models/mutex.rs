@@ -3,7 +3,7 @@
 use rashomon_core::history::Pair;
 use rashomon_core::{Process, Value};
 
-use crate::coordination::free_locks::is_foreign_release;
+use crate::coordination::free_locks::is_foreign;
 use crate::describe::returned;
 use crate::linearizable::{DataType, Effect, LockOp};
 
@@ -76,12 +76,12 @@ impl DataType for Mutex {
         };
         let process = if self.has_owner { process } else { 0 };
         match (pair.invoke.f.as_str(), returned(pair)) {
+            ("acquire" | "release", _) if is_foreign(pair.invoke) => Ok(None),
             ("acquire", Some(token)) if self.has_tokens => match token.as_u64() {
                 Some(token) => Ok(Some(MutexAction::AcquireToken(process, token))),
                 None => Err(format!("an acquire returns its fencing token, a number, not {token}")),
             },
             ("acquire", _) => Ok(Some(MutexAction::Acquire(process))),
-            ("release", _) if is_foreign_release(pair.invoke) => Ok(None),
             ("release", _) => Ok(Some(MutexAction::Release(process))),
             (other, _) => Err(format!("the model {} has no operation `{other}`", self.name())),
         }

@@ -105,7 +105,8 @@ pub(super) const DESCRIPTIONS: &[Description] = &[
         summary: "the acquires and releases of a mutex are linearizable",
         notes: "Only the process that acquired a mutex may release it. In a history from Jepsen, any \
             process may release it, as in Knossos.",
-        operations: "`acquire`; `release`, which must have no effect if its value has `\"holds\":false`.",
+        operations: "`acquire`; `release`, which must have no effect if its value has `\"holds\":false`. \
+            An `acquire` with such a value is ignored.",
         indeterminate: "as for `linearizable-register`.",
         anomalies: "two-holders, shown as the two acquires; nonlinearizable.",
         source: "Herlihy and Wing 1990.",

@@ -42,7 +42,8 @@ fn a_correct_broker_with_indeterminate_operations_is_valid() {
 #[test]
 fn a_broker_that_drops_messages_is_invalid() {
     for client in [HTTP, COMMAND] {
-        test(&(FILE.replace("MODE", "lossy") + client), 1, "lost-element");
+        let file = format!("recovery-timeout = '3s'{}{client}", FILE.replace("MODE", "lossy"));
+        test(&file, 1, "lost-element");
     }
 }
 

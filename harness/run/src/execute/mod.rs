@@ -294,7 +294,11 @@ impl Subject {
         }
         if plan.system.kind.is_program() {
             clients.test_storage();
-            clients.track_backlog(!plan.system.settle.is_zero());
+            clients.track_backlog();
+        }
+        // The `settle` time of a reference system is known to be long enough.
+        if plan.system.kind.is_black_box() && !plan.system.kind.is_reference_as_black_box() {
+            clients.allow_lag();
         }
         let checkers = if plan.may_lose_writes() {
             rashomon_plan::registry::allowing_rollbacks(workload.checkers, plan.nodes)

@@ -104,16 +104,21 @@ fn a_queue_that_never_becomes_empty_does_not_fill_the_history() {
 fn a_replica_is_stuck_only_after_it_had_time_to_catch_up() {
     let plan = "time-limit = '10s'
         nemesis.script = [{ at = '7s', do = { fault = 'kill', target = 'n3' } }]";
-    let lags = run(Layout::Balanced, plan, |request| {
-        let is_behind = request.has_restarted && request.uptime < seconds(3);
+    // A stale read would otherwise end the run, which then does not wait for the replica.
+    let run = |interceptor: Interceptor| {
+        let program =
+            Program { layout: Layout::Balanced, workload: Workload::Register, ..Program::default() };
+        let system_file = "known = [{ anomaly = 'crash', reason = 'another bug' }]";
+        Scenario { interceptor: Some(interceptor), system_file, ..Scenario::new(program, plan) }.run()
+    };
+    let lags = run(|request| {
+        let is_behind = request.has_restarted && request.uptime < seconds(15);
         (is_behind && !request.is_write).then_some(Answer::Missing)
     });
     let screen = lags.has_status(Status::Invalid).shows("stale-read").screen();
     assert!(!screen.contains("stuck-replica"), "{screen}");
-    run(Layout::Balanced, plan, |request| {
-        (request.has_restarted && !request.is_write).then_some(Answer::Missing)
-    })
-    .shows("stuck-replica");
+    run(|request| (request.has_restarted && !request.is_write).then_some(Answer::Missing))
+        .shows("stuck-replica");
 }
 
 #[test]

@@ -30,6 +30,7 @@ mod rules;
 mod budget;
 mod health;
 mod backlog;
+mod absence;
 mod trials;
 mod junit;
 mod time;

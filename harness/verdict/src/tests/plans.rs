@@ -2,9 +2,7 @@
 
 use std::sync::Arc;
 
-use rashomon_core::{
-    AnySystem, BootError, Invariant, Node, Protocol, RoleInfo, Scenario, Serves, Setup, SystemInfo,
-};
+use rashomon_core::{AnySystem, BootError, Invariant, Node, Protocol, Scenario, Setup, SystemInfo};
 use rashomon_plan::{
     AdaptiveOptions, Faults, Measure, Nemesis, Pacing, Plan, PlanFile, Random, System, SystemKind,
 };
@@ -36,20 +34,6 @@ fn the_guarantees_follow_from_the_system_and_the_selected_trials() {
     let pacing =
         Pacing::Adaptive(AdaptiveOptions { only: vec!["kill".into()], ..AdaptiveOptions::default() });
     assert!(rules(&with_faults(Random { pacing, ..Random::default() })).guarantees.is_selection);
-}
-
-#[test]
-fn reads_never_lag_with_a_single_server_and_no_settle_time() {
-    const SERVER: RoleInfo = RoleInfo { at_most: 1, ..RoleInfo::new("server", "") };
-    const WORKERS: RoleInfo = RoleInfo { serves: Serves::Nothing, ..RoleInfo::new("worker", "") };
-    for (case, info, never_lags) in [
-        ("one node", SystemInfo { nodes: 1, ..SYSTEM }, true),
-        ("one server", SystemInfo { roles: &[SERVER, WORKERS], ..SYSTEM }, true),
-        ("five peers", SYSTEM, false),
-        ("a settle time", SystemInfo { nodes: 1, settle: SECOND, ..SYSTEM }, false),
-    ] {
-        assert_eq!(rules(&plan(&info)).never_lags(), never_lags, "{case}");
-    }
 }
 
 #[test]

@@ -155,7 +155,6 @@ fn question(arguments: &CheckArguments) -> Result<Question, String> {
         isolation: arguments.isolation,
         nil_reads_anything: arguments.nil.map(|nil| nil == Nil::Wildcard),
         by_search: arguments.by_search,
-        never_lags: false,
     })
 }
 

@@ -28,13 +28,13 @@ pub(super) fn questions(
     question: &Question,
 ) -> Result<Vec<Question>, InputFailure> {
     let origin = Some(content.origin()?).filter(|origin| *origin != Origin::default());
-    let Origin { workload, checkers, isolation, never_lags } =
+    let Origin { workload, checkers, isolation } =
         origin.or_else(|| origin_of_run(&folder(source)?)).unwrap_or_default();
     let isolation = match (question.isolation, isolation) {
         (None, Some(name)) => Some(name.parse().map_err(InputFailure::input)?),
         (asked, _) => asked,
     };
-    let question = Question { isolation, never_lags, ..question.clone() };
+    let question = Question { isolation, ..question.clone() };
     if question.checker.is_some() || workload.is_none() && checkers.is_none() {
         return Ok(vec![question]);
     }

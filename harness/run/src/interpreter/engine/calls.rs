@@ -14,8 +14,8 @@ use crate::interpreter::capabilities::scale_timeouts;
 use crate::interpreter::clients::Request;
 use crate::interpreter::clients::backoff::TIMEOUT_FACTOR;
 use crate::interpreter::faults::separate;
-use crate::interpreter::health::request_line;
 use crate::interpreter::health::selectors::{check_usable, has_result, has_selectors, wrong_file};
+use crate::interpreter::health::{reappearance, request_line};
 use crate::interpreter::policy::Insight;
 use crate::interpreter::{Completed, Fallible, clients};
 use crate::progress::{Event, Phase};
@@ -147,6 +147,9 @@ impl Interpreter<'_> {
             self.observe_event(op.time, node, &ack);
         }
         self.baseline.writes.observe(completed);
+        if let Some(incident) = reappearance(self) {
+            self.reporter.incident_once(op.time, incident);
+        }
         let wait = self.clients.backlog().and_then(Backlog::take_wait);
         self.services.observe_completion(completed, wait, self.faults.injected());
         self.faults.observe_completion(completed);

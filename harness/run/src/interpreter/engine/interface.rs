@@ -9,13 +9,12 @@ use rashomon_core::recovery::{Judgement, Timeline};
 use rashomon_core::rpc::Body;
 use rashomon_core::{
     ActiveClock, AnyProbe, Call, Cluster, Deadline, Disruption, Event, Fallback, Fault, FaultId, Inspection,
-    NodeId, Outcome, Reason, ReasonKind, Roles, Stalls, Time, Violation, World, WorldError,
+    NodeId, Op, Outcome, Reason, ReasonKind, Roles, Stalls, Time, Violation, World, WorldError,
 };
 use rashomon_nemesis::{Attempt, FaultCommand, FaultScheduler, planned};
 use rashomon_plan::Plan;
 use rashomon_results::Ended;
 use rashomon_verdict::recovery::RecoveryFacts;
-use rashomon_verdict::thresholds::MAX_REPLICA_LAG;
 use rashomon_verdict::{Failure, Incident, OtherCause};
 use rashomon_workloads::Workload;
 
@@ -384,17 +383,24 @@ impl<'a> Interpreter<'a> {
             && (!may_be_known || self.faults.has_dropped_trials)
     }
 
-    /// For how long a final read is repeated while its result lacks acknowledged work.
-    pub(crate) fn catch_up_time(&self) -> Duration {
-        if self.workload().overwrites() {
-            // For a register, the wait only distinguishes a replica that lags from one that is stuck.
-            let lag = if self.nodes().len() > 1 { MAX_REPLICA_LAG } else { Duration::ZERO };
-            return lag.min(self.baseline.recovery_timeout);
-        }
-        // If a recovery check has already waited for this work, do not wait again, unless the loss may be a
-        // known one.
-        let has_waited = self.recovery.has_abandoned_backlog() && !self.may_be_known(None);
-        if has_waited { Duration::ZERO } else { self.baseline.recovery_timeout }
+    /// Whether the run has shown a firm violation that no `[[known]]` entry can accept.
+    pub(crate) fn has_violation(&self) -> bool {
+        self.reporter.observer.has_violation()
+    }
+
+    /// The first operation of each anomaly in the history so far that a later read may undo.
+    pub(crate) fn provisional_anomalies(&self) -> Vec<Op> {
+        self.reporter.observer.provisional_anomalies()
+    }
+
+    /// Whether data has stayed missing for the whole wait, and no fault has begun since.
+    pub(crate) fn has_waited_for_data(&self) -> bool {
+        self.recovery.has_waited_for_data()
+    }
+
+    /// Records that data has stayed missing for the whole wait.
+    pub(crate) fn give_up_missing_data(&mut self) {
+        self.recovery.abandon_backlog(&mut self.clients);
     }
 
     pub(crate) fn is_over_budget(&self) -> bool {

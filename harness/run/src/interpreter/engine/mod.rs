@@ -5,7 +5,6 @@ mod calls;
 mod nemesis;
 mod budget;
 mod recovery;
-mod losses;
 mod failures;
 mod user_tests;
 mod phases;

@@ -234,7 +234,7 @@ impl Interpreter<'_> {
             self.release_clients(0);
         }
         let first = self.history.next_index();
-        let reads = self.read_in_rounds(down);
+        let reads = health::read_in_rounds(self, down);
         if reads.is_ok() {
             self.final_phase.reads = Some(first..self.history.next_index());
             // With a backlog, the run has waited for as long as the system made progress.
@@ -245,30 +245,12 @@ impl Interpreter<'_> {
         Ok(reads)
     }
 
-    /// Does the final reads, and the further rounds that the workload asks for. Returns how many succeeded.
-    fn read_in_rounds(&mut self, down: &[NodeId]) -> Step<usize> {
-        // The pauses double, and this many in a row last about as long as the recovery timeout. So the reads
-        // go on quickly at first, but a system that only lags gets its time.
-        const PAUSES: u32 = 9;
-        let mut done = health::final_reads(self, down)?;
-        for halvings in (1..=PAUSES).rev().cycle() {
-            let reads = self.clients.workload_mut().more_final_reads();
-            if reads.is_empty() {
-                break;
-            }
-            // The verdict is invalid anyway, and a round may take as long as the recovery timeout.
-            if self.reporter.observer.has_violation() {
-                return Err(Halt::Reported);
-            }
-            self.wait(self.plan.system.settle.max(self.baseline.recovery_timeout / (1 << halvings)))?;
-            done += health::read_all(self, reads, 1, down)?;
-        }
-        Ok(done)
-    }
-
     /// Waits until all acknowledged work is visible, or has stopped making progress. Fails if some work may
     /// remain, which the final reads would mistake for lost data. After stalls, the judge decides that.
     fn await_backlog(&mut self) -> Step {
+        if self.has_violation() {
+            return Ok(());
+        }
         let has_backlog = |run: &mut Self| run.clients.backlog().is_some_and(|backlog| !backlog.is_empty());
         if has_backlog(self) && !self.has_given_up() && self.recovery.status() != Status::Undecided {
             self.open_timeline(Requests::None)?;
@@ -283,7 +265,9 @@ impl Interpreter<'_> {
             self.final_phase.settling = Some(self.starved_recovery().ok_or(Halt::Reported)?);
             return Ok(());
         }
-        if has_backlog(self) { Err(Halt::Reported) } else { Ok(()) }
+        // After any other failure, the latest writes are in the backlog only because no client has read them.
+        let may_be_queued = !self.plan.system.settle.is_zero() || self.recovery.has_failed_by_backlog();
+        if has_backlog(self) && may_be_queued { Err(Halt::Reported) } else { Ok(()) }
     }
 
     /// Waits up to the recovery timeout for a node to notice that one of its connections has gone silent.

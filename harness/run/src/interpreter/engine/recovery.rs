@@ -22,6 +22,8 @@ use crate::interpreter::{Completed, Fallible, Halt, Report, Step, TICK, health};
 /// but no longer than [`REFILL_TIME`]. Otherwise no fault would hit a job in progress.
 const REFILL: usize = 3;
 const REFILL_TIME: Duration = Duration::from_millis(600);
+/// The anomalies that checkers report for missing work.
+const LOSSES: [&str; 4] = ["lost-element", "lost-record", "lost-write", "unfinished-job"];
 
 impl Interpreter<'_> {
     // Checks.
@@ -96,10 +98,24 @@ impl Interpreter<'_> {
         let verify = if is_first || self.measurement.is_running() { Verify::Skip } else { Verify::Due };
         let has_passed = self.check_recovery(verify)?;
         self.end_trial(has_passed);
-        if has_passed && !self.measurement.is_running() && !self.may_know_loss() {
-            self.check_for_loss()?;
+        // After the last trial, the final reads do this work.
+        let is_followed_up = has_passed && !self.faults.is_stopped() && !self.measurement.is_running();
+        if is_followed_up && !self.may_know_loss() && !health::clear_provisional_anomalies(self)? {
+            self.end_trials_for_missing_work();
         }
         Ok(())
+    }
+
+    /// Whether a `[[known]]` entry may accept missing work.
+    fn may_know_loss(&self) -> bool {
+        LOSSES.iter().any(|name| self.may_be_known(Some(name)))
+    }
+
+    /// Ends the trials, since another fault could make the work reappear.
+    fn end_trials_for_missing_work(&mut self) {
+        if !self.faults.is_stopped() && self.faults.scheduler.end_trials() {
+            self.reporter.silent_incident(self.world.now(), Incident::EndedByMissingWork);
+        }
     }
 
     /// Runs a recovery check of the open timeline, and returns whether it has passed.
@@ -113,8 +129,8 @@ impl Interpreter<'_> {
 
     fn complete_check(&mut self) -> Step<bool> {
         while self.check_nodes().is_ok() {
-            if self.gives_up_on_vanished_record() {
-                return Ok(false);
+            if let Some(missing) = self.recovery.take_missing_work() {
+                health::announce(self, &missing);
             }
             match self.recovery.advance_check(self.now(), &self.baseline, &mut self.clients) {
                 CheckStep::Next(commands) => self.execute(commands)?,

@@ -1,17 +1,21 @@
-//! The final reads: a healthy system returns every key through every node that should serve it.
+//! A round of final reads: a healthy system returns every key through every node that should serve it.
+//!
+//! A read that fails is repeated until the recovery timeout, and one that is behind until the
+//! [wait for missing data](super::losses) is over.
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::time::Duration;
 
 use rashomon_core::generator::Invocation;
-use rashomon_core::{Fallback, Kind, NodeId, Op, Phase, Time};
+use rashomon_core::{Fallback, Kind, NodeId, Op, Phase, Time, Value};
 use rashomon_verdict::recovery::{Limits, SampleResult, Signal, Tally, Timeline, judge, limits};
-use rashomon_verdict::thresholds::{FINAL_READ_DIVISOR, LONGEST_WAIT_TIMEOUTS};
+use rashomon_verdict::thresholds::{FINAL_READ_DIVISOR, LONGEST_WAIT_TIMEOUTS, MIN_LAG};
 use rashomon_verdict::{Failure, Incident};
 
+use super::losses::{Wait, announce};
 use super::{after, evidence, of_operation};
 use crate::interpreter::clients::throttle::Throttle;
-use crate::interpreter::{Completed, Halt, Interpreter, Step, serving};
+use crate::interpreter::{Completed, Halt, Interpreter, Report, Step, serving};
 
 /// The pause before a read that failed is repeated.
 const RETRY: Duration = Duration::from_millis(100);
@@ -27,6 +31,31 @@ const STEPS_PER_OPERATION: u64 = 2;
 /// A node gets one client for this many final reads. With few reads, a single client keeps them in the
 /// workload's order.
 const READS_PER_CLIENT: usize = 16;
+/// Readers that begin to wait within this time share one message.
+const MESSAGE_GAP: Duration = Duration::from_secs(10);
+
+/// What a round of final reads has found.
+#[derive(Default)]
+pub(crate) struct Round {
+    /// How many reads have succeeded.
+    pub(super) done: usize,
+    /// Whether the last answer to some read was behind.
+    pub(super) is_behind: bool,
+    /// The keys on which nodes disagree, if the workload converges.
+    pub(super) disputed: BTreeSet<Option<String>>,
+    /// The first answer for each key, if the workload converges.
+    states: BTreeMap<Option<String>, Value>,
+    /// When the run has last said what it waits for.
+    announced: Option<Time>,
+}
+
+impl Round {
+    /// Whether a wait that has just become long gets a message of its own.
+    fn takes_message(&mut self, now: Time) -> bool {
+        self.announced.take_if(|last| now >= *last + MESSAGE_GAP);
+        self.announced.is_none() && self.announced.replace(now).is_none()
+    }
+}
 
 /// The final reads of one client, through one node.
 struct Reader {
@@ -45,27 +74,24 @@ struct Reader {
     is_open: bool,
     /// When a read last succeeded, or when the first began.
     last_ok: Time,
-    /// The last completion, if it was not `ok`.
-    failed: Option<Op>,
+    /// The last read and its completion, if that was not `ok`.
+    failed: Option<(Invocation, Op)>,
     timeline: Timeline,
-    /// Since when its reads are [behind](rashomon_workloads::Workload::is_behind) without progress.
-    behind: Option<Time>,
+    /// Lasts while its reads are [behind](rashomon_workloads::Workload::is_behind) without progress.
+    wait: Wait,
+    /// The reads that have stayed behind. They are repeated as proofs when all readers have finished, since
+    /// a checker takes an element for recovered if any node shows it later.
+    late: Vec<Invocation>,
 }
 
-/// Reads every key through every node that serves it and was not `killed`, with new processes. Returns how
-/// many reads succeeded.
-pub(crate) fn final_reads(run: &mut Interpreter<'_>, killed: &[NodeId]) -> Step<usize> {
-    let reads = run.workload().final_reads();
-    read_all(run, reads, run.plan().system.recovery.passes, killed)
-}
-
-/// Like [`final_reads()`], with these `reads`, each of which is done `passes` times.
+/// Does each of these `reads` `passes` times through every node that serves it and was not `killed`, with new
+/// processes.
 pub(crate) fn read_all(
     run: &mut Interpreter<'_>,
     reads: Vec<Invocation>,
     passes: usize,
     killed: &[NodeId],
-) -> Step<usize> {
+) -> Step<Round> {
     let mut readers = readers(run, reads, passes, killed);
     let max_readers = run.plan().usual_concurrency().max(1);
     let mut throttles = BTreeMap::new();
@@ -74,7 +100,9 @@ pub(crate) fn read_all(
     }
     let start = run.calm_from();
     let timeout = run.baseline().recovery_timeout;
-    let mut done = 0;
+    let patience = timeout.max(run.plan().system.settle);
+    let mut round = Round::default();
+    let mut has_announced_failure = false;
     let mut last_done = start;
     let mut rested = Time::ZERO;
     let fast_steps = MIN_FAST_STEPS + STEPS_PER_OPERATION * run.invocations() * passes as u64;
@@ -82,19 +110,30 @@ pub(crate) fn read_all(
     loop {
         let now = run.now();
         let idle = run.elapsed(last_done);
-        if idle >= timeout * LONGEST_WAIT_TIMEOUTS {
+        if idle >= patience * LONGEST_WAIT_TIMEOUTS {
             for reader in readers.values_mut() {
                 reader.due.take_if(|due| *due <= now);
             }
         }
         let due = send_due_reads(run, &mut readers, &throttles)?;
-        let is_over = due.is_none() && run.is_idle() || idle >= timeout * (LONGEST_WAIT_TIMEOUTS + 1);
-        if is_over || !run.crashed().is_empty() {
+        if idle >= patience * (LONGEST_WAIT_TIMEOUTS + 1) || !run.crashed().is_empty() {
+            break;
+        }
+        if due.is_none() && run.is_idle() {
+            if queue_late_reads(&mut readers, now) {
+                continue;
+            }
             break;
         }
         let Some(completed) = run.next_completion(due.unwrap_or(Time::MAX))? else { continue };
         let reader = readers.get_mut(&completed.open.thread).expect("only final reads are open now");
         reader.is_open = false;
+        if run.workload().is_preparation(&completed.open.invocation) {
+            let next = run.workload().after_final(&completed.open.invocation, &completed.op);
+            reader.left[0] = next.expect("a preparation has a next step");
+            reader.due = Some(run.now());
+            continue;
+        }
         if let Some(throttle) = throttles.get_mut(&reader.home) {
             throttle.observe(&completed, run.plan(), timeout);
         }
@@ -103,8 +142,11 @@ pub(crate) fn read_all(
         if completed.answered.is_none() || completed.open.hidden_error.is_some() {
             rested = span.end + REST;
         }
-        if advance(run, reader, completed) {
-            done += 1;
+        if is_repeated_for_lag(run, reader, &completed, &mut round) {
+            reader.last_ok = run.now();
+            reader.failed = None;
+        } else if advance(run, reader, completed) {
+            round.done += 1;
             last_done = last_done.max(run.now());
             if reader.left.len() <= reader.optional && run.is_over_budget() {
                 reader.left.clear();
@@ -123,17 +165,51 @@ pub(crate) fn read_all(
             reader.due = None;
             // Slowing down has not helped, so do not delay the other readers of this node any longer.
             throttles.remove(&reader.home);
+        } else if let Some((read, _)) = &reader.failed
+            && run.elapsed(reader.last_ok) >= MIN_LAG
+            && !std::mem::replace(&mut has_announced_failure, true)
+        {
+            let (seconds, key) = (timeout.as_secs_f64(), run.policy().timeout_key);
+            let what = format!("`{}` through {} to succeed", read.f, reader.home);
+            run.report(Report::Waiting(format!("{what}, for at most {seconds} s{key}")));
         }
     }
     run.drain(&mut ())?;
     for thread in readers.keys() {
         run.end_client(*thread);
     }
-    let missing: usize = readers.values().map(|reader| reader.left.len()).sum();
+    check_completion(run, readers, round.done, killed)?;
+    if run.policy().throttles_final_reads && rested > run.now() {
+        run.wait(rested.since(run.now()))?;
+    }
+    Ok(round)
+}
+
+/// Gives the readers that have finished their late reads. Returns whether there are any.
+fn queue_late_reads(readers: &mut BTreeMap<usize, Reader>, now: Time) -> bool {
+    let mut has_any = false;
+    for reader in readers.values_mut().filter(|reader| reader.left.is_empty() && !reader.late.is_empty()) {
+        reader.left = std::mem::take(&mut reader.late).into();
+        reader.optional = 0;
+        reader.due = Some(now);
+        has_any = true;
+    }
+    has_any
+}
+
+/// Fails unless all readers have finished.
+fn check_completion(
+    run: &mut Interpreter<'_>,
+    readers: BTreeMap<usize, Reader>,
+    done: usize,
+    killed: &[NodeId],
+) -> Step {
+    let missing: usize = readers.values().map(|reader| reader.left.len() + reader.late.len()).sum();
     let missing_text = format!("{missing} of {} final reads are missing", done + missing);
     for mut reader in readers.into_values() {
         // If the time has run out, a read may have failed just once.
-        let Some(op) = reader.failed.as_ref().filter(|_| has_missed_deadline(run, &mut reader.timeline))
+        let Some((read, op)) =
+            reader.failed.as_ref().filter(|_| has_missed_deadline(run, &mut reader.timeline))
         else {
             continue;
         };
@@ -147,21 +223,15 @@ pub(crate) fn read_all(
             run.policy().timeout_key,
         );
         run.store_timeline(reader.timeline.clone(), judge(&reader.timeline))?;
-        let text = symptom + &evidence(run, &reader.left[0], op);
+        let text = symptom + &evidence(run, read, op);
         let failure =
             Failure::liveness("unreadable", waited, &text).shown_by(op).with_samples(reader.timeline);
-        return Err(of_operation(failure, run, &reader.left[0]).into());
+        return Err(of_operation(failure, run, read).into());
     }
     if missing > 0 && run.crashed().is_empty() {
         run.incident(Incident::FinalReadsTimedOut { missing, total: done + missing });
     }
-    if missing > 0 {
-        return Err(Halt::Reported);
-    }
-    if run.policy().throttles_final_reads && rested > run.now() {
-        run.wait(rested.since(run.now()))?;
-    }
-    Ok(done)
+    if missing > 0 { Err(Halt::Reported) } else { Ok(()) }
 }
 
 fn has_missed_deadline(run: &Interpreter<'_>, timeline: &mut Timeline) -> bool {
@@ -259,7 +329,8 @@ fn readers(
                     last_ok: now,
                     failed: None,
                     timeline,
-                    behind: None,
+                    wait: Wait::default(),
+                    late: Vec::new(),
                 },
             );
         }
@@ -267,7 +338,48 @@ fn readers(
     readers
 }
 
-/// Decides what a reader does after this completion. Returns whether it has finished a key with a
+/// Records whether a read has found all its data. Returns true if it is repeated for that reason, either after
+/// a pause or at the end of the round.
+fn is_repeated_for_lag(
+    run: &mut Interpreter<'_>,
+    reader: &mut Reader,
+    Completed { open, op, .. }: &Completed,
+    round: &mut Round,
+) -> bool {
+    if op.kind != Kind::Ok {
+        return false;
+    }
+    let read = &open.invocation;
+    if !run.workload().is_behind(read, op) {
+        reader.wait = Wait::default();
+        if run.workload().converges() {
+            let state = run.workload().shared_state(op);
+            if *round.states.entry(op.key.clone()).or_insert_with(|| state.clone()) != state {
+                round.disputed.insert(op.key.clone());
+            }
+        }
+        return false;
+    }
+    // A checker believes a read with this argument, whatever a repetition would show.
+    let is_proof = open.is_read && Phase::of(&read.value) == Phase::Final;
+    if !is_proof && let Some(pause) = reader.wait.pause(run) {
+        if reader.wait.is_due_for_announcement(run) && round.takes_message(run.now()) {
+            announce(run, &format!("writes that a final `{}` through {} lacks", read.f, reader.home));
+        }
+        reader.due = Some(run.now() + pause);
+        return true;
+    }
+    round.is_behind = true;
+    let needs_proof = open.is_read && read.value.is_null() && run.has_waited_for_data();
+    if needs_proof {
+        let late = reader.left.pop_front().map(|read| Invocation { value: Phase::Final.into(), ..read });
+        reader.late.extend(late);
+        reader.due = (!reader.left.is_empty()).then_some(run.now());
+    }
+    needs_proof
+}
+
+/// Decides what a reader does after any other completion. Returns whether it has finished a key with a
 /// success.
 fn advance(
     run: &Interpreter<'_>,
@@ -276,20 +388,6 @@ fn advance(
 ) -> bool {
     let now = run.now();
     let is_ok = op.kind == Kind::Ok;
-    let is_final = Phase::of(&open.invocation.value) == Phase::Final;
-    if is_ok && !is_final && run.workload().is_behind(&open.invocation, &op) {
-        let is_late = run.elapsed(*reader.behind.get_or_insert(now)) >= run.catch_up_time();
-        if !is_late || open.invocation.value.is_null() {
-            if is_late {
-                reader.left[0].value = Phase::Final.into();
-            }
-            reader.last_ok = now;
-            reader.failed = None;
-            reader.due = Some(if is_late { now } else { now + RETRY });
-            return false;
-        }
-    }
-    reader.behind.take_if(|since| is_ok && run.elapsed(*since) < run.catch_up_time());
     // A program may answer with an error for a key that it has never stored.
     let is_unwritten = run.baseline().writes.is_unwritten(op.key.as_ref());
     let mut next = run.workload().after_final(&open.invocation, &op);
@@ -307,13 +405,13 @@ fn advance(
         reader.due = (!reader.left.is_empty()).then_some(now);
     } else {
         reader.due = Some(now + RETRY);
-        reader.failed = Some(op);
         if reader.fallback == Fallback::Always {
             // Move to the next node here, since the client does not do that by itself after every kind of
             // failure.
             let servers = serving(run.roles(), &run.workload().request(&open.invocation).body);
             reader.node = NodeId::starting_at(reader.node, &servers)[1 % servers.len()];
         }
+        reader.failed = Some((open.invocation, op));
     }
     is_ok && is_done
 }

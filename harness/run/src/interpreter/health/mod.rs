@@ -8,7 +8,9 @@ pub(super) mod selectors;
 mod old_data;
 mod warm_up;
 mod reach;
+mod losses;
 mod final_reads;
+mod rounds;
 mod writes;
 mod evidence;
 
@@ -19,8 +21,12 @@ use rashomon_verdict::Failure;
 
 use crate::interpreter::{Interpreter, Load, Report, Step, TICK, names};
 pub(super) use evidence::{evidence, of_operation, outage_evidence, request_line};
-pub(super) use final_reads::{count_final_reads, final_reads, read_all};
+pub(super) use final_reads::count_final_reads;
+#[cfg(all(test, feature = "live"))]
+pub(super) use final_reads::read_all;
+pub(super) use losses::{announce, clear_provisional_anomalies, reappearance};
 pub(super) use old_data::check_empty;
+pub(super) use rounds::{final_reads, read_in_rounds};
 pub(super) use warm_up::{await_first_read, await_first_write, learn_fallbacks};
 pub(super) use writes::await_write;
 

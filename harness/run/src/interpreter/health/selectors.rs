@@ -10,10 +10,10 @@ use rashomon_core::generator::Invocation;
 use rashomon_core::rpc::{MISSING, PENDING};
 use rashomon_core::{Anomaly, Outcome, ReasonKind, Value};
 use rashomon_verdict::Failure;
-use rashomon_verdict::thresholds::MAX_REPLICA_LAG;
 
 use super::evidence::request_line;
-use crate::interpreter::{Fallible, Interpreter, InterpreterError, Report, Step, TICK, clients, serving};
+use super::losses::{Wait, announce};
+use crate::interpreter::{Fallible, Interpreter, InterpreterError, Step, clients, serving};
 
 /// The system file counts as wrong after this many deferred replies to one operation.
 const MAX_MALFORMED: usize = 5;
@@ -162,39 +162,35 @@ pub(crate) fn await_first_match(run: &mut Interpreter<'_>) -> Step {
     let Some(read) = reads.into_iter().find(is_suitable) else { return Ok(()) };
     let body = run.workload().request(&read).body;
     let start = run.now();
-    let timeout = run.baseline().warm_up_timeout;
-    let mut has_warned = false;
+    let mut wait = Wait::default();
     while !run.has_failed() {
         let mut outcome = run.request(serving(run.roles(), &body), body.clone())?;
         clients::decode_values(run.plan(), &mut outcome);
         // Errors and malformed replies need no report here, since the operations of the workload will get
         // them too.
         let Outcome::Ok(_, reply) = &outcome else { break };
-        let (reason, limit) = match [PENDING, MISSING].map(|name| reply.get(name).and_then(Value::as_str)) {
-            [Some(reason), _] => (reason, timeout),
-            [_, Some(reason)] => (reason, MAX_REPLICA_LAG),
-            [None, None] => {
-                if has_result(&outcome) && run.workload().response(&read, reply).is_ok() {
-                    run.record_match(&read.f, true);
-                }
+        let Some(reason) = [PENDING, MISSING].iter().find_map(|name| reply.get(*name)?.as_str()) else {
+            if has_result(&outcome) && run.workload().response(&read, reply).is_ok() {
+                run.record_match(&read.f, true);
+            }
+            break;
+        };
+        let f = &read.f;
+        let Some(pause) = wait.pause(run) else {
+            if !run.has_waited_for_data() {
                 break;
             }
-        };
-        let waited = run.elapsed(start);
-        if waited >= limit.saturating_add(run.plan().system.settle) {
-            let f = &read.f;
-            let seconds = waited.as_secs();
+            let seconds = run.elapsed(start).as_secs();
             let request = request_line(run, &read);
             return Err(wrong_file(&format!(
                 "`{f}` did not show the first acknowledged write within {seconds} s, before any fault\n{request}\n\
                  reply:   {reason}\nIf the program needs more time, raise `settle`."
             )).into());
+        };
+        if wait.is_due_for_announcement(run) {
+            announce(run, &format!("`{f}` to show the first write ({reason})"));
         }
-        if waited >= MAX_REPLICA_LAG && !has_warned {
-            has_warned = true;
-            run.report(Report::Warning(format!("`{}` does not show the first write yet: {reason}", read.f)));
-        }
-        run.wait(TICK)?;
+        run.wait(pause)?;
     }
     Ok(())
 }

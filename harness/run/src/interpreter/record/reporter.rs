@@ -31,6 +31,8 @@ pub(crate) enum Report {
     Crash(&'static str, Anomaly),
     /// A message that is shown now, and not kept.
     Warning(String),
+    /// What the run waits for, and for how long at most.
+    Waiting(String),
     Note(Note),
 }
 
@@ -204,6 +206,7 @@ impl<'a> Reporter<'a> {
                 Check::add_anomaly(&mut self.found.checks, check, Class::Crash, crash);
             }
             Report::Warning(text) => self.observer.event(&Event::Problem(&text)),
+            Report::Waiting(text) => self.observer.event(&Event::Waiting(&text)),
             Report::Note(note) => self.found.notes.push(note),
         }
     }
@@ -414,11 +417,6 @@ impl<'a> Reporter<'a> {
     pub(crate) fn may_be_known(&self, faults: &[InjectedFault], anomaly: Option<&str>) -> bool {
         let has_fault = |kind| faults.iter().any(|fault| fault.kind == kind);
         self.rules.is_some_and(|rules| rules.may_be_known(anomaly, has_fault))
-    }
-
-    /// See [`Rules::never_lags`].
-    pub(crate) fn never_lags(&self) -> bool {
-        self.rules.is_some_and(Rules::never_lags)
     }
 
     /// Whether the run continues after a failure that is not tolerated.

@@ -11,9 +11,10 @@ use rashomon_core::generator::Invocation;
 use rashomon_core::{Fallback, NodeId, Time, Value};
 use rashomon_plan::Plan;
 use rashomon_verdict::recovery::{Progress, SampleResult, Signal, Tally, Timeline, backlog_progress};
+use rashomon_verdict::thresholds::MIN_LAG;
 use rashomon_workloads::Backlog;
 
-use super::{OpenTimeline, POLL};
+use super::{OpenTimeline, POLL, Recovery};
 use crate::interpreter::Completed;
 use crate::interpreter::baseline::Baseline;
 use crate::interpreter::clients::throttle::Throttle;
@@ -35,22 +36,50 @@ pub(super) struct BacklogReader {
     last_read: Option<(Time, Invocation)>,
     /// Whether the run has stopped waiting for some work, and leaves it to the checkers.
     is_abandoned: bool,
+    /// Whether it has done so since the latest fault.
+    has_waited: bool,
+    /// Describes the work that has been missing for longer than `settle`.
+    missing: Option<String>,
+    /// Whether the user has been shown missing work since the timeline began.
+    is_announced: bool,
+}
+
+impl Recovery<'_> {
+    /// Whether data has stayed missing for the whole wait, and no fault has begun since.
+    pub(crate) fn has_waited_for_data(&self) -> bool {
+        self.backlog.has_waited
+    }
+
+    /// Whether the last failed recovery was waiting for the backlog.
+    pub(crate) fn has_failed_by_backlog(&self) -> bool {
+        let outage = self.log.failed.last().and_then(|facts| facts.judgement.outage());
+        outage.is_some_and(|outage| outage.signal == Signal::Backlog)
+    }
+
+    /// Describes the work that has been missing for longer than `settle`, once for each timeline.
+    pub(crate) fn take_missing_work(&mut self) -> Option<String> {
+        let BacklogReader { missing, is_announced, .. } = &mut self.backlog;
+        missing.take().filter(|_| !std::mem::replace(is_announced, true))
+    }
 }
 
 impl BacklogReader {
-    pub(super) fn is_abandoned(&self) -> bool {
-        self.is_abandoned
+    pub(super) fn observe_injection(&mut self) {
+        self.has_waited = false;
     }
 
     pub(super) fn abandon(&mut self, clients: &mut Clients<'_>) {
         self.is_abandoned = true;
+        self.has_waited = true;
         if let Some(backlog) = clients.backlog() {
             backlog.forget();
         }
     }
 
     /// Adds the backlog to a new timeline, if the workload has one.
-    pub(super) fn begin(&self, timeline: &mut Timeline, clients: &mut Clients<'_>) {
+    pub(super) fn begin(&mut self, timeline: &mut Timeline, clients: &mut Clients<'_>) {
+        self.missing = None;
+        self.is_announced = false;
         let Some(backlog) = clients.backlog() else { return };
         backlog.set_canary(Vec::new());
         // Missing work is a finding already. New work that is stuck behind it must not be reported as a
@@ -97,10 +126,17 @@ impl BacklogReader {
 
         let pause = (now.since(timeline.awaited.unwrap_or(healed)) / 8).clamp(MIN_PAUSE, MAX_PAUSE);
         let mut due = None;
+        self.missing.take_if(|_| !is_behind && backlog.canary().is_none());
         if is_behind && let Some((last_read, key)) = backlog.next_read() {
             // The error lasts only until the oldest read of a waiting key. That key may have made progress
             // since.
             timeline.add(&Signal::Backlog, last_progress..last_read.max(last_progress), SampleResult::Error);
+            if is_suspicious(timeline, last_progress, last_read) {
+                self.missing = Some(match backlog.len() {
+                    1 => "1 acknowledged write that is missing".to_owned(),
+                    count => format!("{count} acknowledged writes that are missing"),
+                });
+            }
             due = (now >= last_read + pause).then(|| (key.cloned(), None));
         } else if has_first_write || must_drain {
             timeline.add(&Signal::Backlog, now..now, SampleResult::Ok);
@@ -166,8 +202,16 @@ impl BacklogReader {
             && canary.nodes.contains(&node)
         {
             timeline.add(&Signal::BacklogAt(node), shown..completed.op.time, completed.error());
+            if is_suspicious(timeline, shown, completed.op.time) {
+                self.missing = Some(format!("an acknowledged write that is missing at {node}"));
+            }
         }
     }
+}
+
+/// Whether work that was missing during this time is later than the system file allows.
+fn is_suspicious(timeline: &Timeline, from: Time, until: Time) -> bool {
+    from < until && timeline.active(from, until) >= timeline.limits.settle.max(MIN_LAG)
 }
 
 /// Makes the latest write the canary, if it was acknowledged after the healing. Each node that serves reads

@@ -227,11 +227,6 @@ impl<'a> Recovery<'a> {
         self.backlog.abandon(clients);
     }
 
-    /// Whether the run has stopped waiting for some work. The final reads show whether it is lost.
-    pub(super) fn has_abandoned_backlog(&self) -> bool {
-        self.backlog.is_abandoned()
-    }
-
     /// Whether clients must send no new work.
     pub(super) fn holds_clients(&self) -> bool {
         self.open.as_ref().is_some_and(|open| open.is_settling)
@@ -274,6 +269,7 @@ impl<'a> Recovery<'a> {
 
     /// Adds a fault that is about to be injected to the open timeline.
     pub(super) fn observe_injection(&mut self, id: FaultId) {
+        self.backlog.observe_injection();
         self.stale.observe_injection();
         self.recycling.clear();
         if self.period != Period::Off {

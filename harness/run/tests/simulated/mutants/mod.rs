@@ -9,6 +9,7 @@ mod mixes;
 mod world;
 
 use std::collections::BTreeSet;
+use std::time::Duration;
 
 use rashomon_core::{SystemInfo, Validity};
 use rashomon_plan::{Faults, Plan, System, parse, registry};
@@ -116,6 +117,27 @@ fn only_the_listed_mutants_survive() {
         }
     }
     errors.extend(unused.iter().map(|line| format!("no mutant needs this line: {line}")));
+    assert!(errors.is_empty(), "{}", errors.join("\n"));
+}
+
+#[test]
+fn a_short_run_sends_the_requests_that_must_be_refused_with_every_seed() {
+    let mut errors = Vec::new();
+    for workload in all() {
+        let short = |seed| Plan { time_limit: Duration::from_secs(3), ..plan(workload.name, "[]", seed) };
+        let is_listed = |mutant: &Mutant| survivors().any(|line| is_listed_in(line, workload.name, mutant));
+        let mut trusting = mutants(workload, &plan(workload.name, "[]", 1));
+        trusting.retain(|mutant| mutant.mutation == Mutation::Trusts && !is_listed(mutant));
+        for (mutant, seed) in trusting.iter().flat_map(|mutant| (1..=5).map(move |seed| (mutant, seed))) {
+            let (verdict, refused) = run(&short(seed), mutant);
+            if !is_caught(workload, &refused, &verdict) {
+                errors.push(format!(
+                    "{} | {}, seed {seed}: {}",
+                    workload.name, mutant.request, verdict.summary
+                ));
+            }
+        }
+    }
     assert!(errors.is_empty(), "{}", errors.join("\n"));
 }
 

@@ -1,5 +1,7 @@
 //! The interpreter against a fake world: each rule of the design on its own.
 
+#[cfg(feature = "live")]
+mod absence;
 mod measurements;
 #[cfg(feature = "live")]
 mod mixes;
@@ -540,7 +542,7 @@ fn run_queue(plan_text: &str, percent: u32, skipped: usize, full: Time) -> Recor
         Some((latency, Outcome::Ok(node, body)))
     });
     let mut workload = (rashomon_workloads::Set::INFO.make)();
-    workload.track_backlog(true);
+    workload.track_backlog();
     world.clock = busy(percent);
     interpret_with(&plan, &mut world, workload.as_mut(), Options::default()).0
 }

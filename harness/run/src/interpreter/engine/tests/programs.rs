@@ -42,7 +42,7 @@ pub(super) fn run_settling_program(
     world.answer = Box::new(move |now, call| Some(answer(now, injected.get(), call)));
     world.nodes.truncate(usize::from(plan.nodes));
     let mut workload = (plan.system.workload(workload).unwrap().make)();
-    workload.track_backlog(true);
+    workload.track_backlog();
     verdict(&interpret_with(&plan, &mut world, workload.as_mut(), Options::default()).0)
 }
 

@@ -32,7 +32,9 @@ fn observed_run(
         |name| serde_json::from_value(json!({"anomalies": [name], "log": null, "reason": "", "place": ""}));
     rules.known = known.iter().map(|name| entry(name).unwrap()).collect();
     let workload = workload(&plan);
-    workload.track_backlog(plan.workload == "g-set");
+    if plan.workload == "g-set" {
+        workload.track_backlog();
+    }
     let options = Options { rules: Some(rules), ..Options::default() };
     let (sink, interrupted) = (leak(Memory::default()), leak(AtomicBool::new(false)));
     Interpreter::new(leak(world), workload, leak(plan), sink, leak(observer), interrupted, options)
@@ -161,12 +163,15 @@ impl Observer for Loss {
 }
 
 #[test]
-fn missing_data_gets_ten_seconds_to_reappear_before_the_trials_end() {
-    for (millis, has_trials_left) in [(9_900, true), (10_600, false)] {
+fn missing_data_gets_settle_and_the_timeout_to_reappear_after_a_trial() {
+    for (millis, is_cleared) in [(20_900, true), (22_100, false)] {
         let loss = Loss { until: at(millis), now: Time::ZERO };
-        let mut run = after_fault(observed_run(program("set", "", KILLS), server(MS), loss, &[]));
-        assert!(run.check_for_loss().is_ok());
-        assert_eq!(run.faults.scheduler.end_trials(), has_trials_left);
+        let mut run = after_fault(observed_run(program("set", TIMEOUTS, KILLS), server(MS), loss, &[]));
+        run.faults.stop();
+        assert_eq!(health::clear_provisional_anomalies(&mut run).ok(), Some(is_cleared));
+        assert_eq!(run.has_waited_for_data(), !is_cleared);
+        run.recovery.observe_injection(FaultId(1));
+        assert!(!run.has_waited_for_data(), "the next fault gets a wait of its own");
     }
 }
 
@@ -178,11 +183,8 @@ fn a_loss_is_followed_up_after_a_check_that_has_passed_unless_it_may_be_known() 
         let loss = Loss { until: Time::MAX, now: Time::ZERO };
         let plan = program("set", "recovery-timeout = '2s'", KILLS);
         let mut run = after_fault(observed_run(plan, world, loss, known));
-        run.faults.stop();
-        let own_thread = run.clients.pool.add_thread(NodeId(1));
         assert!(run.check_trial().is_ok());
-        // The reads of the missing data need a client of their own.
-        assert_eq!(run.clients.pool.add_thread(NodeId(1)) > own_thread + 1, is_followed_up);
+        assert_eq!(run.has_waited_for_data(), is_followed_up);
     }
 }
 
@@ -197,7 +199,7 @@ fn work_that_stays_missing_ends_the_trials_unless_its_loss_may_be_known() {
         let plan = program("g-set", "recovery-timeout = '2s'", KILLS);
         let mut run = after_fault(observed_run(plan, world, NoObserver, known));
         assert!(run.check_trial().is_ok());
-        assert!(run.recovery.has_abandoned_backlog());
+        assert!(run.has_waited_for_data());
         assert_eq!(run.faults.scheduler.end_trials(), has_trials_left);
     }
 }
@@ -290,14 +292,6 @@ fn the_final_reads_end_after_ten_timeouts_without_a_finished_key() {
         let mut run = new_run(program("queue", TIMEOUTS, NO_FAULTS), world);
         let drain = Invocation::new("dequeue", "0", Value::Null);
         assert_eq!(health::read_all(&mut run, vec![drain], 1, &[]).is_ok(), is_complete);
-    }
-}
-
-#[test]
-fn only_a_register_with_replicas_gets_five_seconds_to_catch_up() {
-    for (nodes, seconds) in [(1, 0), (2, 5)] {
-        let run = new_run(program("register", TIMEOUTS, &format!(r#""nodes":{nodes},{KILLS}"#)), server(MS));
-        assert_eq!(run.catch_up_time(), Duration::from_secs(seconds));
     }
 }
 

@@ -132,7 +132,7 @@ fn work_after_the_final_reads_is_not_awaited_if_earlier_work_is_missing() {
         if is_abandoned {
             parts.recovery.abandon_backlog(&mut parts.clients);
         }
-        assert_eq!(parts.recovery.has_abandoned_backlog(), is_abandoned);
+        assert_eq!(parts.recovery.has_waited_for_data(), is_abandoned);
         parts.clients.begin_load(Load { is_unrecorded: true, ..Load::default() });
         assert_eq!(canary_after(&mut parts.after_fault(), &write(0).at(2_100)).is_none(), is_abandoned);
     }

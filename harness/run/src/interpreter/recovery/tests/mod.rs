@@ -49,7 +49,7 @@ impl Parts {
     }
 
     fn with_backlog(mut self) -> Parts {
-        self.clients.workload_mut().track_backlog(true);
+        self.clients.workload_mut().track_backlog();
         self
     }
 

@@ -1,6 +1,8 @@
 //! Lock services: acquire a lock and release it.
 
-use std::collections::{BTreeMap, BTreeSet};
+mod last_acquires;
+
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 use rand::RngExt;
@@ -13,6 +15,7 @@ use serde_json::json;
 use crate::Field;
 use crate::options;
 use crate::workload::{Request, RequestExample, Workload, WorkloadInfo, expect_type};
+use last_acquires::LastAcquires;
 
 /// The workloads of lock services: a client acquires a lock, holds it for a moment, and releases it.
 ///
@@ -28,7 +31,7 @@ use crate::workload::{Request, RequestExample, Workload, WorkloadInfo, expect_ty
 /// Some clients send a *foreign release*, for a lock that another client holds. Its reply is not checked. If
 /// it frees the lock, a second holder shows that.
 ///
-/// At the end of a run, each lock that is certainly free must be granted once more.
+/// At the end of a run, the holders release their locks, and each lock must be granted once more.
 #[derive(Debug)]
 pub struct Mutex {
     keys: Keys,
@@ -36,11 +39,7 @@ pub struct Mutex {
     /// The lock that each thread holds or waits for.
     held: BTreeMap<usize, Lock>,
     has_tokens: bool,
-    /// The locks that were released, each with the node that answered last.
-    released: BTreeMap<String, NodeId>,
-    /// The locks that may stay taken forever.
-    abandoned: BTreeSet<String>,
-    has_final_acquires: bool,
+    last: LastAcquires,
 }
 
 /// A lock that a client holds or waits for.
@@ -75,6 +74,9 @@ impl Mutex {
         notes: "If the lock is taken, `acquire` may wait, or fail with error 11 or 22. A free lock must not \
                 cause error 22, and must be granted in the end. A `release` by another `owner`, which clients also send, must have no \
                 effect. If your locks have leases, make them longer than the run.\n\n\
+                In the end, clients acquire each lock once more. If a lock may still be taken, because a \
+                request got no reply, they first send a `release` in the name of each possible `owner`, from \
+                another connection and to each node. If that does not free the lock, the verdict is unknown.\n\n\
                 A lock must stay taken when its node crashes. If your locks end with the process that \
                 holds them, as those of `flock` do, set `locks-end-with-node = true` in the system file. \
                 [Another client may then get a lock](checkers.md#ephemeral-mutex) once a fault has ended \
@@ -120,15 +122,7 @@ impl Mutex {
 
     fn new(has_tokens: bool) -> Mutex {
         let keys = Keys::of(OPTIONS);
-        Mutex {
-            keys,
-            last_owner: 0,
-            held: BTreeMap::new(),
-            has_tokens,
-            released: BTreeMap::new(),
-            abandoned: BTreeSet::new(),
-            has_final_acquires: false,
-        }
+        Mutex { keys, last_owner: 0, held: BTreeMap::new(), has_tokens, last: LastAcquires::default() }
     }
 
     fn is_taken(&self, key: &str) -> bool {
@@ -136,9 +130,28 @@ impl Mutex {
     }
 }
 
-/// Whether this is the value of a foreign release.
+/// The value of an operation that checkers ignore, because its client does not count as a holder.
+fn foreign(owner: u64) -> Value {
+    json!({"owner": owner, "holds": false})
+}
+
 fn is_foreign(value: &Value) -> bool {
     value["holds"] == false
+}
+
+/// The owner in the value of an invocation.
+fn owner(value: &Value) -> Option<u64> {
+    value.get("owner").unwrap_or(value).as_u64()
+}
+
+fn node(op: &Op) -> Option<NodeId> {
+    op.node.as_ref()?.parse().ok()
+}
+
+impl Lock {
+    fn release(&self) -> Invocation {
+        Invocation { node: self.node, ..Invocation::new("release", self.key.as_str(), self.owner.clone()) }
+    }
 }
 
 impl Generator<Invocation> for Mutex {
@@ -149,17 +162,13 @@ impl Generator<Invocation> for Mutex {
         let Some(thread) = ready.choose(context.rng).copied() else {
             return Next::Wait(context.free.iter().map(until).min());
         };
-        if let Some(Lock { key, owner, node, .. }) = self.held.get(&thread) {
-            let release = Invocation::new("release", key.as_str(), owner.clone());
-            return Next::Do(thread, Invocation { node: *node, ..release });
+        if let Some(lock) = self.held.get(&thread) {
+            return Next::Do(thread, lock.release());
         }
         self.last_owner += 1;
         let (key, owner) = (self.keys.draw(context.rng), Value::from(self.last_owner));
         if self.is_taken(&key) && context.rng.random_ratio(1, FOREIGN_ONE_IN) {
-            return Next::Do(
-                thread,
-                Invocation::new("release", key, json!({"owner": owner, "holds": false})),
-            );
+            return Next::Do(thread, Invocation::new("release", key, foreign(self.last_owner)));
         }
         let longest = if context.rng.random_ratio(1, HELD_ONE_IN) { LONGEST_HOLD } else { Duration::ZERO };
         let until = context.now + context.rng.random_range(Duration::ZERO..=longest);
@@ -171,21 +180,17 @@ impl Generator<Invocation> for Mutex {
     }
 
     fn update(&mut self, thread: usize, op: &Op) {
-        let Some(key) = op.key.as_ref().filter(|_| !is_foreign(&op.value)) else { return };
-        if op.kind == Kind::Info || op.kind == Kind::Fail && op.f == "release" {
-            self.abandoned.insert(key.clone());
+        self.last.update(op, self.held.get(&thread).and_then(|lock| lock.node));
+        if op.kind == Kind::Invoke {
+            self.last_owner = self.last_owner.max(owner(&op.value).unwrap_or_default());
         }
-        let node = op.node.as_ref().and_then(|name| name.parse().ok());
+        let Some(key) = op.key.as_ref().filter(|_| !is_foreign(&op.value)) else { return };
         match (op.kind, op.f.as_str()) {
-            (Kind::Ok, "release") => match self.held.remove(&thread).and_then(|lock| lock.node) {
-                Some(granter) if node == Some(granter) => drop(self.released.insert(key.clone(), granter)),
-                // If locks belong to a process, the release has had no effect.
-                _ => drop(self.abandoned.insert(key.clone())),
-            },
+            (Kind::Ok, "release") => drop(self.held.remove(&thread)),
             (Kind::Ok, "acquire") => {
                 if let Some(lock) = self.held.get_mut(&thread) {
                     lock.is_acquired = true;
-                    lock.node = node;
+                    lock.node = node(op);
                 }
             }
             // Another client holds the lock, and will release it.
@@ -236,31 +241,32 @@ impl Workload for Mutex {
         Vec::new()
     }
 
-    /// Acquires each lock that is certainly free.
-    fn more_final_reads(&mut self) -> Vec<Invocation> {
-        if std::mem::replace(&mut self.has_final_acquires, true) {
-            return Vec::new();
-        }
-        let mut acquires = Vec::new();
-        for (key, node) in &self.released {
-            if !self.abandoned.contains(key) && self.held.values().all(|lock| lock.key != *key) {
-                self.last_owner += 1;
-                acquires.push(Invocation {
-                    node: Some(*node),
-                    ..Invocation::new("acquire", key, self.last_owner)
-                });
-            }
-        }
-        acquires
+    fn set_nodes(&mut self, serving: &dyn Fn(&str) -> Vec<NodeId>) {
+        self.last.servers = serving("release");
     }
 
-    /// Repeats an acquire that has certainly failed, and releases the lock after one that has succeeded.
+    fn is_pinned(&self, invocation: &Invocation) -> bool {
+        invocation.f == "release" && is_foreign(&invocation.value) && invocation.node.is_some()
+    }
+
+    fn last_operations(&self) -> Vec<(usize, Invocation)> {
+        self.held.iter().map(|(thread, lock)| (*thread, lock.release())).collect()
+    }
+
+    fn more_final_reads(&mut self) -> Vec<Invocation> {
+        self.last.begin(self.keys.all(), self.last_owner)
+    }
+
+    fn indeterminate_reads(&self) -> Vec<Invocation> {
+        self.last.indeterminate()
+    }
+
+    fn is_preparation(&self, invocation: &Invocation) -> bool {
+        self.last.is_preparation(invocation)
+    }
+
     fn after_final(&self, invocation: &Invocation, completion: &Op) -> Option<Invocation> {
-        match (&*invocation.f, completion.kind) {
-            ("acquire", Kind::Ok) => Some(Invocation { f: "release".into(), ..invocation.clone() }),
-            ("acquire", Kind::Fail) => Some(invocation.clone()),
-            _ => None,
-        }
+        self.last.after(invocation, completion)
     }
 
     fn adopt(&mut self, thread: usize, invocation: &mut Invocation) -> Result<(), String> {
