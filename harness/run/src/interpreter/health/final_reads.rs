@@ -338,8 +338,8 @@ fn readers(
     readers
 }
 
-/// Records whether a read has found all its data. Returns true if it is repeated for that reason, either after
-/// a pause or at the end of the round.
+/// Records whether a read has found all its data. Returns true if it is repeated for that reason, either
+/// after a pause or at the end of the round.
 fn is_repeated_for_lag(
     run: &mut Interpreter<'_>,
     reader: &mut Reader,

@@ -1,8 +1,8 @@
 //! The wait for missing data.
 //!
 //! Where a workload allows lag, an absence is a violation only if it lasts for `settle` plus the recovery
-//! timeout, while the run keeps asking. A run waits that long only once after each fault: in a recovery check,
-//! in the check after a trial, or in the final reads.
+//! timeout, while the run keeps asking. A run waits that long only once after each fault: in a recovery
+//! check, in the check after a trial, or in the final reads.
 
 use std::time::Duration;
 
@@ -115,8 +115,8 @@ fn read_through_every_node(run: &mut Interpreter<'_>, thread: usize, reads: &[In
     Ok(())
 }
 
-/// The incident if the latest read has shown data again that its node had lacked for longer than `settle`. Lag
-/// does not explain that, but a cache or a slow start may.
+/// The incident if the latest read has shown data again that its node had lacked for longer than `settle`.
+/// Lag does not explain that, but a cache or a slow start may.
 pub(crate) fn reappearance(run: &mut Interpreter<'_>) -> Option<Incident> {
     let Absence { node, span } = run.workload_mut().take_absence()?;
     let missing = run.stalls().active(span);
