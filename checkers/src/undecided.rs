@@ -15,10 +15,6 @@ impl Undecided {
         Undecided { cause: Some(Cause::Vacuous), text: format!("vacuous: {reason}") }
     }
 
-    pub(crate) fn inconclusive(reason: &str) -> Undecided {
-        Undecided { cause: Some(Cause::Inconclusive), text: format!("inconclusive: {reason}") }
-    }
-
     pub(crate) fn out_of_time() -> Undecided {
         Undecided { cause: Some(Cause::Budget), text: "time budget exhausted".to_owned() }
     }

@@ -181,8 +181,8 @@ pub trait Workload: Generator<Invocation> {
         Vec::new()
     }
 
-    /// A last round of final reads, for the objects that a correct system may keep blocked for good. If one of
-    /// them keeps failing, the verdict is unknown.
+    /// A last round of final reads, for the objects that a correct system may keep blocked for good. If one
+    /// of them keeps failing, the verdict is unknown.
     #[doc(hidden)]
     fn indeterminate_reads(&self) -> Vec<Invocation> {
         Vec::new()

@@ -62,7 +62,6 @@ pub struct CheckerEntry {
 
 /// What a checker must know of a history before it reads it.
 #[derive(Clone, Copy, Debug)]
-#[expect(clippy::struct_excessive_bools, reason = "each is a setting of its own")]
 pub(crate) struct Setup<'a> {
     /// The name that the checker has in its verdicts.
     pub(crate) name: &'static str,

@@ -2,11 +2,13 @@
 //!
 //! A request without a reply may have left a lock to its owner. That includes the acquires of this phase,
 //! if they time out. So such a lock is released in the name of each possible owner before each attempt. No
-//! reply says which of those releases had an effect, so the checkers ignore them and the attempts that follow.
+//! reply says which of those releases had an effect, so the checkers ignore them and the attempts that
+//! follow.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use rashomon_core::generator::Invocation;
+use rashomon_core::rpc::ErrorCode;
 use rashomon_core::{Kind, NodeId, Op};
 
 use super::{foreign, is_foreign, node, owner};
@@ -34,6 +36,8 @@ struct Attempt {
     /// The owner of the latest acquire.
     owner: u64,
     is_granted: bool,
+    /// Whether the latest release has ended with an error for the first time, and so is sent again.
+    repeats_release: bool,
 }
 
 impl LastAcquires {
@@ -47,6 +51,10 @@ impl LastAcquires {
             ("acquire", Kind::Ok, Some(attempt)) => attempt.is_granted = true,
             ("acquire", Kind::Info, _) => lock.owners.extend(owner(&op.value)),
             ("release", Kind::Invoke, _) => {}
+            ("release", kind, Some(attempt)) => {
+                let is_answered = kind == Kind::Ok || op.error_code() == Some(ErrorCode::PreconditionFailed);
+                attempt.repeats_release = !is_answered && !attempt.repeats_release;
+            }
             ("release", ..) if is_foreign(&op.value) => {}
             ("release", Kind::Ok, _) if granter == node(op) => lock.released_at = granter,
             // If locks belong to a process, a release at another node has had no effect either.
@@ -63,7 +71,7 @@ impl LastAcquires {
         let attempts = self.attempts.insert(BTreeMap::new());
         let mut acquires = Vec::new();
         for (key, owner) in keys.iter().zip(last_owner + 1..) {
-            attempts.insert(key.clone(), Attempt { owner, is_granted: false });
+            attempts.insert(key.clone(), Attempt { owner, is_granted: false, repeats_release: false });
             if let Some(Lock { released_at: node @ Some(_), owners }) = self.locks.get(key)
                 && owners.is_empty()
             {
@@ -97,8 +105,9 @@ impl LastAcquires {
             }
             ("acquire", Kind::Fail) if !is_foreign(&invocation.value) => return Some(invocation.clone()),
             ("acquire", _) => None,
-            _ if self.is_preparation(invocation) => owner(&invocation.value).zip(invocation.node),
-            _ => return None,
+            _ if !self.is_preparation(invocation) => return None,
+            _ if attempts.get(key)?.repeats_release => return Some(invocation.clone()),
+            _ => owner(&invocation.value).zip(invocation.node),
         };
         // With this distance, the attempts for different locks never have the same owner.
         let owner = attempts.get(key)?.owner + attempts.len() as u64;
@@ -126,7 +135,7 @@ mod tests {
         let op = |kind| Op {
             key: invocation.key.clone(),
             node: Some("n1".to_owned()),
-            ..Op::new(Process::Client(0), kind, &invocation.f, invocation.value.clone())
+            ..Op::new(Process::Client(0), kind, &*invocation.f, invocation.value.clone())
         };
         last.update(&op(Kind::Invoke), None);
         last.update(&op(kind), Some(NodeId(1)));
@@ -152,8 +161,8 @@ mod tests {
         let keys = ["0", "1", "2"].map(str::to_owned);
         let [free] = &last.begin(&keys, 10)[..] else { panic!("one lock is certainly free") };
         assert_eq!(
-            steps(&mut last, free, &[Fail, Info, Fail, Ok, Ok, Ok]),
-            "acquire 11, acquire 11, release 11, release 11, acquire 14, release 14"
+            steps(&mut last, free, &[Fail, Info, Fail, Fail, Ok, Ok, Ok]),
+            "acquire 11, acquire 11, release 11, release 11, release 11, acquire 14, release 14"
         );
         assert!(last.begin(&keys, 20).is_empty());
         let [taken] = &last.indeterminate()[..] else { panic!("one lock may be taken") };

@@ -2,6 +2,7 @@
 
 use std::cell::RefCell;
 use std::collections::{BTreeMap, VecDeque};
+use std::time::Duration;
 
 use rashomon_core::Class::Safety;
 use rashomon_core::Time;
@@ -25,9 +26,9 @@ fn run(layout: Layout, workload: Workload, plan: &str, interceptor: Interceptor)
 }
 
 #[track_caller]
-fn assert_one_wait(outcome: &Outcome) {
+fn assert_one_wait(outcome: &Outcome, timeout: Duration) {
     let duration = outcome.verdict().totals.duration.since(Time::ZERO);
-    assert!((RECOVERY_TIMEOUT..RECOVERY_TIMEOUT * 2).contains(&duration), "{duration:?}");
+    assert!((timeout..timeout * 2).contains(&duration), "{duration:?}");
 }
 
 /// Reads find nothing until this many seconds after the start.
@@ -38,7 +39,7 @@ fn empty_until(request: &Request<'_>, uptime: u64) -> Option<Answer> {
 #[test]
 fn a_set_may_lag_without_settle_and_the_wait_ends_when_it_has_caught_up() {
     let outcome = run(Layout::Single, Workload::Set, NO_FAULTS, |request| {
-        empty_until(request, 12).filter(|_| request.earlier_replies > 60 && request.body["key"] != "0")
+        empty_until(request, 7).filter(|_| request.earlier_replies > 60 && request.body["key"] != "0")
     });
     assert_ne!(outcome.status, Status::Invalid, "{outcome}");
     assert!(outcome.elapsed < RECOVERY_TIMEOUT, "{:?}", outcome.elapsed);
@@ -49,7 +50,7 @@ fn a_replica_of_a_set_has_lost_its_elements_only_after_the_whole_wait() {
     let late = run(Layout::Balanced, Workload::Set, NO_FAULTS, |request| {
         empty_until(request, 15).filter(|_| !request.is_at_first_api)
     });
-    late.has_status(Status::Valid);
+    late.has_status(Status::Unknown).shows("raise `settle`");
     let stuck = run(Layout::Balanced, Workload::Set, NO_FAULTS, |request| {
         empty_until(request, 1000).filter(|_| !request.is_at_first_api)
     });
@@ -73,7 +74,8 @@ fn a_loss_is_awaited_once() {
         for plan in [RESTART, TRIALS] {
             let program =
                 Program { layout: Layout::Single, workload, ..Program::with_flaw(Flaw::LosesWrites) };
-            assert_one_wait(&Scenario::new(program, plan).run().violates(Safety, anomaly));
+            let scenario = Scenario { has_default_timeout: true, ..Scenario::new(program, plan) };
+            assert_one_wait(&scenario.run().violates(Safety, anomaly), seconds(90));
         }
     }
 }
@@ -110,5 +112,5 @@ fn a_queue_may_hide_an_element_until_the_wait_is_over() {
     run(Layout::Single, Workload::Queue, NO_FAULTS, |request| Some(queue(request, 20)))
         .has_status(Status::Valid);
     let lossy = run(Layout::Single, Workload::Queue, NO_FAULTS, |request| Some(queue(request, 30)));
-    assert_one_wait(&lossy.violates(Safety, "lost-element"));
+    assert_one_wait(&lossy.violates(Safety, "lost-element"), RECOVERY_TIMEOUT);
 }

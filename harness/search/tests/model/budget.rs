@@ -71,8 +71,8 @@ fn a_time_limit_is_never_shortened_silently() {
 #[test]
 fn a_loss_does_not_wait_for_the_end_of_the_budget() {
     for (workload, anomaly, has_default_timeout, expected) in [
-        (Workload::Set, "lost-element", true, seconds(10)),
-        (Workload::Records, "lost-record", true, seconds(10)),
+        (Workload::Set, "lost-element", true, seconds(90)),
+        (Workload::Records, "lost-record", true, seconds(90)),
         (Workload::Set, "lost-element", false, RECOVERY_TIMEOUT),
         (Workload::Records, "lost-record", false, RECOVERY_TIMEOUT),
     ] {

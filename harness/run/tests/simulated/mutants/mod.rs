@@ -123,7 +123,8 @@ fn only_the_listed_mutants_survive() {
 #[test]
 fn a_short_run_sends_the_requests_that_must_be_refused_with_every_seed() {
     let mut errors = Vec::new();
-    for workload in all() {
+    // Only a program gets a `cas` that fails on purpose. A simulated one fails when it loses a race.
+    for workload in all().iter().filter(|workload| workload.name != "register") {
         let short = |seed| Plan { time_limit: Duration::from_secs(3), ..plan(workload.name, "[]", seed) };
         let is_listed = |mutant: &Mutant| survivors().any(|line| is_listed_in(line, workload.name, mutant));
         let mut trusting = mutants(workload, &plan(workload.name, "[]", 1));
