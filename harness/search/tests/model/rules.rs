@@ -36,10 +36,10 @@ fn a_circuit_breaker_must_close_within_the_recovery_timeout() {
 
 #[test]
 fn a_short_budget_drops_trials_but_no_checks() {
-    let outcome = explore(Program::default(), SEARCH, 35).run().assert_valid();
+    let outcome = explore(Program::default(), SEARCH, 40).run().assert_valid();
     assert_eq!(outcome.verdict().ended, Ended::Budget);
     assert!(!outcome.runs[0].facts.record.final_reads.is_empty());
-    assert!(outcome.elapsed <= seconds(35), "{:?}", outcome.elapsed);
+    assert!(outcome.elapsed <= seconds(40), "{:?}", outcome.elapsed);
 }
 
 #[test]
