@@ -31,6 +31,7 @@ mod budget;
 mod health;
 mod suspicions;
 mod backlog;
+mod absence;
 mod trials;
 mod junit;
 mod time;

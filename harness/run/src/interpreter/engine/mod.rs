@@ -7,7 +7,6 @@ mod main_loop;
 mod calls;
 mod nemesis;
 mod recovery;
-mod losses;
 mod user_tests;
 mod phases;
 mod warm_up;

@@ -427,11 +427,6 @@ impl<'a> Reporter<'a> {
         self.rules.is_some_and(|rules| rules.may_be_known(anomaly, has_fault))
     }
 
-    /// See [`Rules::never_lags`].
-    pub(crate) fn never_lags(&self) -> bool {
-        self.rules.is_some_and(Rules::never_lags)
-    }
-
     /// Whether the run continues after a failure that is not tolerated.
     fn goes_on_after(&self, run: &RunSoFar<'_>, anomaly: &str, symptom: &Symptom) -> bool {
         self.may_be_known(run.faults, Some(anomaly))
