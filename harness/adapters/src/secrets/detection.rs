@@ -1,5 +1,6 @@
 //! Separates secrets from ordinary configuration, by the name of a variable and the form of its value.
 
+use std::collections::BTreeMap;
 use std::path::Path;
 use std::sync::LazyLock;
 
@@ -186,16 +187,27 @@ pub fn credentials(text: &str) -> Vec<(String, &str)> {
         Regex::new(r#"(\w+)(?:["']?[ \t]*=|["']:|: )[ \t]*(?:"([^"]*)"|'([^']*)'|([^\s&;,"'{\[]+))"#)
             .expect("the pattern is valid")
     });
-    let mut found = Vec::new();
+    let mut logins = BTreeMap::new();
     for login in LOGIN.captures_iter(text) {
-        match (login.get(1), login.get(2)) {
-            (_, Some(password)) => found.push(("password".to_owned(), password.as_str())),
-            (Some(user), None) if !is_ordinary(user.as_str()) => {
-                found.push(("token".to_owned(), user.as_str()));
-            }
-            _ => {}
+        let Some(user) = login.get(1) else { continue };
+        if let Some(password) = login.get(2) {
+            logins.insert(user.start(), ("password", password.as_str()));
+        } else if !is_ordinary(user.as_str()) {
+            logins.insert(user.start(), ("token", user.as_str()));
         }
     }
+    // The pattern misses or cuts some passwords with raw delimiters.
+    for (end, mark) in text.match_indices("://") {
+        let start = end + mark.len();
+        let word = text[start..].split(|c: char| c.is_whitespace() || c == '"').next().unwrap_or_default();
+        let login = super::urls::login(&text.as_bytes()[..end], word).and_then(|login| login.split_once(':'));
+        if let Some((_, password)) = login
+            && (password.contains(['/', '?', '#']) || password.starts_with('@'))
+        {
+            logins.insert(start, ("password", password));
+        }
+    }
+    let mut found: Vec<_> = logins.into_values().map(|(name, value)| (name.to_owned(), value)).collect();
     for field in FIELD.captures_iter(text) {
         if is_secret_name(&field[1])
             && let Some(value) = field.iter().skip(2).flatten().next()
@@ -287,6 +299,7 @@ mod tests {
         for (text, expected) in [
             ("postgres://shop:apple@db:5432/shop", "apple"),
             ("redis://:ap@ple@cache", "ap@ple"),
+            ("redis://:@pple@cache pg://a:/pear@db mysql://a:p@lu/m?@db/shop", "@pple /pear p@lu/m?"),
             ("smtp://me@example.com:apple@mail", "apple"),
             ("amqp://a:ap/ple@one,amqp://b:pear@two", "ap/ple pear"),
             ("shop:apple@tcp(db:3306)/shop", "apple"),

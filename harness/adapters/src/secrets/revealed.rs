@@ -9,8 +9,8 @@ use std::sync::LazyLock;
 use aho_corasick::AhoCorasick;
 use regex_lite::Regex;
 
-use super::MIN_LENGTH;
 use super::detection::{is_credential_name, is_password_name, is_secret, looks_generated};
+use super::{MIN_LENGTH, urls};
 
 const URL: &str = "://";
 static MARKS: LazyLock<AhoCorasick> = LazyLock::new(|| {
@@ -45,7 +45,7 @@ pub(super) fn find(text: &[u8]) -> Vec<Credential> {
         let is_url = &text[mark.range()] == URL.as_bytes();
         let name = if is_url { mark.range() } else { name_around(text, mark.range()) };
         let credential = if is_url {
-            in_url(rest_of_line(text, name.end))
+            in_url(&text[..name.start], rest_of_line(text, name.end))
         } else {
             after_name(&String::from_utf8_lossy(&text[name.clone()]), || rest_of_line(text, name.end))
         };
@@ -62,7 +62,7 @@ pub(super) fn find(text: &[u8]) -> Vec<Credential> {
 /// Where the last word of an unfinished line begins, if it may become a credential.
 pub(super) fn unfinished(line: &[u8]) -> Option<usize> {
     // Complete the word as a key and as the password of a URL, and see whether that makes a credential.
-    let completed = [line, b"=4eC39HqLyj@"].concat();
+    let completed = [line, b"4eC39HqLyj@="].concat();
     let credential = find(&completed).pop()?;
     let begun = line.get(credential.range.start..)?;
     // Without an `@`, a URL more likely ends with its host or its port.
@@ -84,9 +84,10 @@ fn rest_of_line(text: &[u8], start: usize) -> &str {
 }
 
 /// The password in the text after `://`, or a key in the place of the user.
-fn in_url(rest: &str) -> Option<Credential> {
-    let authority = rest.split(|c: char| c.is_whitespace() || "/\"'<>\\?#".contains(c)).next()?;
-    let (login, _) = authority.rsplit_once('@')?;
+fn in_url(before: &[u8], rest: &str) -> Option<Credential> {
+    // The search for the end of the word stops at the next URL, so that a long list takes linear time.
+    let word = rest.split(URL).next()?.split(|c: char| c.is_whitespace() || "\"'<>\\".contains(c)).next()?;
+    let login = urls::login(before, word)?;
     let (name, start) = login.find(':').map_or(("token", 0), |colon| ("password", colon + 1));
     let value = &login[start..];
     let is_credential = is_value(value) && (start > 0 || looks_generated(value));
@@ -177,6 +178,27 @@ mod tests {
     }
 
     #[test]
+    fn the_password_of_a_url_may_have_raw_delimiters() {
+        for scheme in ["postgres", "https", "jdbc:mysql"] {
+            for password in
+                ["pa#ss", "pa/ss", "pa?ss", "pa@ss", "#pass", "/pass", "12#34", "12?ab", "p@s#/?@s"]
+            {
+                for rest in ["db", "db:5432/shop", "[::1]:80/shop?user=ada@example.test", "db/a,pg://b@db"] {
+                    let url = format!("{scheme}://ada:{password}@{rest}");
+                    assert_eq!(values(&url), password, "{url}");
+                }
+            }
+        }
+        for (text, expected) in [
+            ("postgresql://ada:12/ab@db/shop redis://:p@ss/word@cache/0", "12/ab p@ss/word"),
+            ("smtp://ada@example.test:ap#ple@mail", "ap#ple"),
+            ("https://ada:apple@registry/@shop/cart", "apple"),
+        ] {
+            assert_eq!(values(text), expected, "{text}");
+        }
+    }
+
+    #[test]
     fn prose_code_and_data_reveal_none() {
         for text in [
             "password authentication failed for user ada",
@@ -191,6 +213,8 @@ mod tests {
             "update users set password = excluded.password",
             "token = base64.b64decode(text)",
             "http://localhost:8000/@ada ssh://git@example.test",
+            "http://[::1]:8000/to/ada@example.test http://{ip}:{port}/@ada http://shop/#ada:lovelace@home",
+            "mongodb://one:27017,two:27017/shop?user=ada@example.test",
             "cookie: expired",
         ] {
             assert_eq!(values(text), "", "{text}");

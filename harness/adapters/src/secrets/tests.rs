@@ -142,6 +142,7 @@ fn a_concealed_setting_keeps_its_meaning() {
         ("otter-token", "ott", "{env.RASHOMON_SET_OTTER_TOKEN}"),
         ("mink-secret", "Bearer {node}-m1nk7x2k9", "Bearer {node}{env.RASHOMON_SET_MINK_SECRET}"),
         ("url", "pg://{db.ip}/?vole_pwd=v0le&a=1", "pg://{db.ip}/?vole_pwd={env.RASHOMON_SET_VOLE_PWD}&a=1"),
+        ("url", "postgres://u:st#o/a?t@db/shop", "postgres://u:{env.RASHOMON_SET_PASSWORD}@db/shop"),
         ("max-tokens", "4096", "4096"),
     ] {
         assert_eq!(conceal_setting(name, value), expected);
@@ -159,7 +160,7 @@ fn a_script_reveals_its_strings_but_not_its_expressions() {
 #[test]
 fn a_stream_has_no_secret_wherever_it_is_cut() {
     hide("STREAMED", "Puffin-7x2k9q");
-    let text = b"\xff\n\na Puffin-7x2k9q Authorization: Bearer 8y3m1r5t pg://ada:6z4n2s@db Puff";
+    let text = b"\xff\n\na Puffin-7x2k9q Authorization: Bearer 8y3m1r5t pg://ada:6z#?z4n2s@db Puff";
     for size in 1..text.len() {
         let mut stream = Stream::default();
         let mut log: Vec<u8> = text.chunks(size).flat_map(|chunk| stream.push(chunk)).collect();

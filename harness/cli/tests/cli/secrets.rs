@@ -63,6 +63,18 @@ fn a_password_in_a_command_ends_with_its_word() {
 }
 
 #[test]
+fn the_password_of_a_url_is_hidden_with_its_raw_delimiters() {
+    let url = |word: &str| format!("postgres://ada:Hq7#{word}/Zx?8@1@db/shop");
+    let file = format!("settings = {{ password = 'test', a = '', b = '{}' }}", url("InFile"));
+    let file = file + "\nnode.env = { A = '{a}', B = '{b}' }";
+    let folder = folder("echo \"$A $B $C\"; echo \"$A $B $C\" | sed 's,postgres://,,g'", &file);
+    let mut test = command(&folder, TEST);
+    test.args(["--set", &format!("a={}", url("InFlag"))]).env("C", url("Inherited"));
+    run_without(&["Hq7", "Zx?8"], &mut test).exits(0);
+    assert!(stored(&folder, "nodes/n1/stderr.log").contains("ada:{env.C.password}@db/shop"));
+}
+
+#[test]
 fn a_password_in_the_file_is_hidden_and_the_copy_replays_with_its_variable() {
     let file = format!("settings.password = '{PASSWORD}'\nnode.files.conf.text = 'requirepass {PASSWORD}'");
     let folder = folder("echo \"using $1\"; grep -qF \"requirepass $1\" \"$5/conf\" || exit 3", &file);
