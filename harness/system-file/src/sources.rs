@@ -243,10 +243,13 @@ fn is_source_code(path: &Path) -> bool {
 /// permissions of the system file.
 fn read(path: &Path, usage: Usage, mode: u32) -> Result<(String, bool), &'static str> {
     let metadata = path.metadata().ok().filter(|file| file.len() <= MAX_FILE).ok_or("too large")?;
-    let text = std::fs::read_to_string(path)
-        .ok()
-        .filter(|text| !text.contains('\0'))
-        .ok_or("not readable as text")?;
+    // Only the harness reads a system file, so its copy may have another encoding. Programs need their bytes.
+    let text = if usage == Usage::SystemFile {
+        std::fs::File::open(path).and_then(|file| rashomon_core::text::read(file, MAX_FILE))
+    } else {
+        std::fs::read_to_string(path)
+    };
+    let text = text.ok().filter(|text| !text.contains('\0')).ok_or("not readable as text")?;
     let name = path.file_name().unwrap_or_default().to_string_lossy().to_lowercase();
     let is_script = text.starts_with("#!") || is_source_code(path);
     let is_private =
