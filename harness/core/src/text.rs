@@ -11,9 +11,13 @@ use thiserror::Error;
 /// How many bytes of text are decoded at a time.
 const BUFFER_SIZE: usize = 64 << 10;
 
+const WRONG_BYTES: &str =
+    "this is not text in UTF-8, or in UTF-16 with a byte order mark; save the file as UTF-8";
+const CUT_OFF: &str = "the file ends within a character; it is cut off, or else save it as UTF-8";
+
 /// The bytes are not text. A [`Reader`] returns this inside an [`io::Error`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Error)]
-#[error("this is not text in UTF-8, or in UTF-16 with a byte order mark; save the file as UTF-8")]
+#[error("{}", if *.is_cut_off { CUT_OFF } else { WRONG_BYTES })]
 pub struct NotText {
     /// Whether the only fault is that the bytes end within a character.
     pub is_cut_off: bool,

@@ -19,9 +19,10 @@ impl Format {
             None => {
                 let mut text = String::new();
                 let error = text::Reader::new(start).read_to_string(&mut text).err();
-                // Only a part of the file was read, so its last character may be cut off.
+                // Only a part of the file was read, so its last character may be cut off. If no text
+                // precedes that character, the file ends there.
                 match (Format::detect(&text), error.as_ref().and_then(NotText::of)) {
-                    (Err(_), Some(error)) if !error.is_cut_off => {
+                    (Err(_), Some(error)) if !error.is_cut_off || text.trim().is_empty() => {
                         Err(HistoryError::at(text.split('\n').count(), error.to_string()))
                     }
                     (format, _) => format,

@@ -132,11 +132,15 @@ fn plans_and_scripts_may_have_a_byte_order_mark() {
 fn a_refusal_names_its_cause() {
     let folder = tempfile::tempdir().unwrap();
     write(&folder.path().join("latin.toml"), b"version = 1\n# M\xfcller\n");
+    write(&folder.path().join("cut.toml"), b"\xff\xfe\0");
+    write(&folder.path().join("cut.edn"), b"\xff\xfe\0");
     write(&folder.path().join("quoted.toml"), "nodes = \"3\"\n");
     write(&folder.path().join("shop.toml.txt"), "name = \"shop\"\n");
     for (arguments, cause) in [
         ("sim raft --plan latin.toml", "line 2: this is not text"),
         ("test latin.toml", "line 2: this is not text"),
+        ("test cut.toml", "line 1: the file ends within a character"),
+        ("check cut.edn", "line 1: the file ends within a character"),
         ("sim raft --plan /dev/zero", "more than 67108864 bytes"),
         ("sim raft --plan quoted.toml", "a whole number from 0 to 65535, without quotes"),
         ("test shop.toml.txt", "its name does not end in .toml"),
