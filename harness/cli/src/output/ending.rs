@@ -15,11 +15,13 @@ use rashomon_results::comparison::Comparison;
 use rashomon_results::{Case, RunFolder, RunInfo, Status, Suite, describe, junit, markdown};
 
 use super::destination::{Destination, Output, claim_folder_of_runs};
-use super::flags::FileArguments;
+use super::flags::{DEFAULT_OUT, FileArguments};
 use crate::exit::{CommandError, Exit};
 
 /// Maximum length of the name of a command, in characters.
 const MAX_NAME: usize = 100;
+/// The commands for which [`Command::outputs`](crate::command_line::Command::outputs) has a folder of runs.
+const INDEXED: [&str; 6] = ["test", "explore", "sim", "shell", "zoo", "maelstrom"];
 
 static ENDING: Mutex<Ending> =
     Mutex::new(Ending { junit: None, summary: None, runs: None, results: None, errors: Vec::new() });
@@ -75,8 +77,11 @@ pub(crate) fn begin_unparsed() {
     // The mistake may be that the flag has taken an input as its value.
     let is_markdown = |path: &PathBuf| !path.exists() || path.extension().is_none_or(|name| name == "md");
     let files = FileArguments { junit: value("--junit"), summary: value("--summary").filter(is_markdown) };
+    let command = words.iter().skip(1).find(|word| !word.as_encoded_bytes().starts_with(b"-"));
+    let has_index = command.is_some_and(|command| INDEXED.iter().any(|name| command == name));
+    let runs = has_index.then(|| value("--out").unwrap_or_else(|| DEFAULT_OUT.into()));
     // The user gets the error of the parser, and that of an output once the arguments are right.
-    let _ = begin(&files, None);
+    let _ = begin(&files, runs.as_deref().filter(|runs| runs.join(index::FILE).exists()));
 }
 
 /// Records the results of the command.

@@ -4,11 +4,14 @@ use std::path::PathBuf;
 
 use clap::Args;
 
+/// The folder of runs without `--out`.
+pub(super) const DEFAULT_OUT: &str = "runs";
+
 /// Where results go.
 #[derive(Debug, Args)]
 pub(crate) struct OutputArguments {
     /// The folder for the runs, with a link `latest` to the last one and an index of all.
-    #[arg(long, value_name = "DIR", default_value = "runs")]
+    #[arg(long, value_name = "DIR", default_value = DEFAULT_OUT)]
     pub(crate) out: PathBuf,
     /// Print the results as JSON; see `rashomon docs formats`.
     #[arg(long)]

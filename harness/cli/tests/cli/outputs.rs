@@ -145,6 +145,22 @@ fn every_failure_replaces_the_green_results_of_an_earlier_command() {
 }
 
 #[test]
+fn a_misspelled_flag_shows_in_the_index_that_its_command_would_have_written() {
+    let folder = folder_with(&[]);
+    for (flag, index) in [("", "runs/index.html"), ("--out mine", "mine/index.html")] {
+        run(&folder, &format!("sim echo --sede 1 {flag}")).exits(254);
+        assert!(!folder.path().join(index).parent().unwrap().exists());
+        run(&folder, &format!("{SIM} {flag}")).exits(0);
+        run(&folder, &format!("convert --sede 1 {flag}")).exits(254);
+        assert!(!read(&folder, index).contains("unexpected argument"));
+        run(&folder, &format!("sim echo --sede 1 {flag}")).exits(254);
+        assert!(read(&folder, index).contains("unexpected argument"));
+        run(&folder, &format!("{SIM} {flag}")).exits(0);
+        assert!(!read(&folder, index).contains("unexpected argument"));
+    }
+}
+
+#[test]
 fn a_killed_command_leaves_no_green_file() {
     let folder = folder_with(&[]);
     run(&folder, &format!("{SIM} --junit junit.xml")).exits(0);
