@@ -2,6 +2,7 @@
 //!
 //! The transcripts show how pointers change. Nodes are chosen by their places on the circle.
 
+use std::cell::RefCell;
 use std::fmt::Write;
 
 use insta::assert_snapshot;
@@ -66,7 +67,7 @@ fn join_and_fail(bugs: &[&str]) -> Scenario<Chord> {
     ring.comment(&format!("n{joins} joins, and n{fails} fails"));
     ring.membership("add", joins);
     ring.crash(fails);
-    ring.rounds(6, &[joins], |_, _, _| true);
+    ring.rounds(9, &[joins], |_, _, _| true);
     ring
 }
 
@@ -88,7 +89,7 @@ fn partition(bugs: &[&str]) -> Scenario<Chord> {
     let mut ring = Scenario::ring(4, bugs);
     ring.comment("A partition separates every second node");
     let side = |node: u16| circle.iter().position(|other| *other == node).unwrap() % 2;
-    ring.rounds(8, &circle, |from, to, _| side(from) == side(to));
+    ring.rounds(11, &circle, |from, to, _| side(from) == side(to));
     ring.comment("It ends");
     ring.rounds(12, &circle, |_, _, _| true);
     ring
@@ -151,6 +152,41 @@ fn a_replica_takes_over_from_a_dead_owner() {
     ring.deliver_all();
     let transcript = ring.transcript(&[]);
     assert!(transcript.contains(r#""value":[7]"#), "{transcript}");
+}
+
+/// Two members in a row wait for their disks, so a lookup ends at the member before them.
+#[test]
+fn silent_members_do_not_make_a_replica_move_its_set() {
+    let [replica, before, first, second, owner] = circle(5)[..] else { panic!("five nodes") };
+    let mut ring = Scenario::ring(5, &[]);
+    ring.request(owner, &format!(r#"{{"type":"add","key":"{}","element":7}}"#, key_of(owner, 5)));
+    ring.deliver_all();
+    ring.rounds(1, &[owner], |_, _, _| true);
+    ring.quietly_fire(replica, Timer::Stabilize);
+    for _ in [first, second] {
+        let unanswered = RefCell::new(Vec::new());
+        ring.deliver_among(&[replica, before]);
+        ring.drop_messages(|_, _, message| {
+            if let Message::Find { lookup, .. } = message {
+                unanswered.borrow_mut().push(*lookup);
+            }
+            true
+        });
+        for lookup in unanswered.take() {
+            ring.quietly_fire(replica, Timer::Lookup(lookup));
+        }
+    }
+    ring.deliver_among(&[replica, before]);
+    let state = ring.state(replica).to_string();
+    assert!(state.contains("size 1, replica"), "{state}");
+}
+
+#[test]
+fn a_successor_may_be_silent_for_two_slow_syncs() {
+    let mut ring = Scenario::ring(5, &[]);
+    let successors = ring.state(1)["successors"].clone();
+    ring.rounds(7, &[1], |_, _, _| false);
+    assert_eq!(ring.state(1)["successors"], successors);
 }
 
 /// A replica has become the owner. A late copy from the former owner must not end its responsibility for the

@@ -192,6 +192,9 @@ impl ChordNode {
             // The lookup skipped silent members, so a joining node could get too short a successor list. It
             // tries again later.
             Purpose::Myself if self.is_joining && !is_complete => {}
+            // A member whose successors were all skipped names itself. They may only be waiting for their
+            // disks, so no set moves until stabilization has dropped them.
+            Purpose::Transfer(_) | Purpose::Check if owner == from && !is_complete => {}
             Purpose::Myself => self.on_my_place(start, from, successors, cx),
             Purpose::Finger(index) => drop(self.fingers.insert(index, owner)),
             Purpose::Transfer(key) => {

@@ -19,7 +19,10 @@ use super::protocol::{Message, Probe};
 use super::ring::{Pointers, is_between};
 
 /// How many questions in a row a node may leave unanswered before it is taken for dead.
-const TIMEOUT_ROUNDS: u32 = 5;
+///
+/// An answer can wait for two syncs: the one in progress, and the next. This limit must outlast both on a
+/// slow disk. Each wrong suspicion changes pointers and moves sets, which causes more syncs and suspicions.
+const TIMEOUT_ROUNDS: u32 = 8;
 
 impl ChordNode {
     /// Whether the node lies before the present successor.
