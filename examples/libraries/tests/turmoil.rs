@@ -117,9 +117,8 @@ fn reads_from_the_primary_are_linearizable() {
 fn reads_from_the_backup_are_stale() {
     let outcome = test(Role::ReadReplica);
     assert_eq!(outcome.validity, Validity::Invalid, "{outcome}");
-    // The backup never gets the writes that it missed in the partition.
-    let anomaly = &outcome.failures[0].anomaly;
-    assert!(anomaly.contains("stale-read") || anomaly.contains("lost-write"), "{outcome}");
+    // The backup lacks the writes that it missed. They are not lost, since reads from the primary show them.
+    assert!(outcome.failures[0].anomaly.contains("stale-read"), "{outcome}");
     assert_eq!(outcome.nondeterminism, None);
     assert!(outcome.report.unwrap().is_file());
 }
