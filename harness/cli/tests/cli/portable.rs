@@ -44,14 +44,16 @@ fn project() -> tempfile::TempDir {
 
 #[test]
 fn a_system_file_in_utf16_is_copied_without_its_secrets() {
-    let project = store::folder(&format!("settings.password = '{SECRET}-7x2k9'"), PLAN);
+    let plan = r#"{"version": 1, "time-limit": "300ms", "rate": 100, "concurrency": 1,
+        "fabric": "loopback", "nemesis": {"kinds": []}}"#;
+    let project = store::folder(&format!("settings.password = '{SECRET}'"), plan);
     let file = project.path().join("store.toml");
     let text = fs::read_to_string(&file).unwrap();
     let bytes: Vec<u8> = format!("\u{feff}{text}").encode_utf16().flat_map(u16::to_le_bytes).collect();
     fs::write(&file, bytes).unwrap();
-    run(project.path(), "test store.toml --plan plan.json").exits(0);
+    store::run(&mut command(&project, "test store.toml --plan plan.json")).ended.exits(0);
     let copy = fs::read_to_string(project.path().join("runs/latest/system/store.toml")).unwrap();
-    assert_eq!(copy, text.replace(&format!("{SECRET}-7x2k9"), "{env.RASHOMON_PASSWORD}"));
+    assert_eq!(copy, text.replace(SECRET, "{env.RASHOMON_PASSWORD}"));
 }
 
 #[test]
