@@ -7,6 +7,7 @@ name = "broker"
 nodes = 1
 workloads = ["ack-queue"]
 settle = "1s"
+expected-errors = "20%"
 [node]
 command = "'BROKER' MODE {ip}:8000"
 ready = "tcp://{ip}:8000"

@@ -140,7 +140,7 @@ fn a_refusal_names_its_cause() {
         ("sim raft --plan latin.toml", "line 2: this is not text"),
         ("test latin.toml", "line 2: this is not text"),
         ("test cut.toml", "line 1: the file ends within a character"),
-        ("check cut.edn", "line 1: the file ends within a character"),
+        ("check cut.edn", "cut.edn:1: the file ends within a character"),
         ("sim raft --plan /dev/zero", "more than 67108864 bytes"),
         ("sim raft --plan quoted.toml", "a whole number from 0 to 65535, without quotes"),
         ("test shop.toml.txt", "its name does not end in .toml"),

@@ -196,7 +196,7 @@ fn the_restart_policy_decides_whether_a_program_returns_after_it_lost_a_child() 
 
 #[test]
 fn reports_in_a_log_are_pointed_out_or_fatal() {
-    store("then-race").run().violates("assertion").shows("race detector").shows_once("main.put()");
+    store("then-race").run().violates("assertion").shows("DATA RACE").shows_once("main.put()");
     let known = "[[known]]\nanomaly = 'fatal-log'\nlog = 'DATA RACE'\nreason = 'a counter has no lock'";
     Test { node: known, ..store("then-race") }.run().exits(0).shows("a counter has no lock");
     // The pattern is only in the command.

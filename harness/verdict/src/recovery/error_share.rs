@@ -22,8 +22,8 @@ const QUICK_CHECK: Duration = Duration::from_secs(1);
 /// The time during which the window has had too many errors.
 struct BadPeriod {
     outage: Outage,
-    /// Its results outside of restarts.
-    evidence: Tally,
+    /// Its results outside of restarts, up to each of those samples.
+    evidence: Vec<Tally>,
     /// The largest number of those errors so far in excess of the allowed rate. As long as the excess stays
     /// below this peak, new errors are no more frequent than allowed.
     peak_excess: f64,
@@ -54,20 +54,23 @@ pub(super) fn judge(timeline: &Timeline, series: &Series) -> State {
         }
         let period = bad.get_or_insert_with(|| BadPeriod {
             outage: new_outage(series, sample.start),
-            evidence: Tally::default(),
+            evidence: Vec::new(),
             peak_excess: 0.0,
         });
         period.outage.results.add(sample.result, sample.count);
         if restarts.overlap(sample) {
             continue;
         }
-        period.evidence.add(sample.result, sample.count);
-        let results = period.evidence;
+        let mut results = period.evidence.last().copied().unwrap_or_default();
+        results.add(sample.result, sample.count);
+        period.evidence.push(results);
         let excess = results.errors as f64 - as_before.limit() * results.total as f64;
         // A bad period could have begun anywhere, so a short one among many samples had many chances.
         let chances = window.seen as f64 / results.total as f64;
         if excess > period.peak_excess && as_before.is_exceeded_by(results, chances) {
-            if is_overdue(timeline, &period.outage, sample.start) {
+            // One burst of errors and a few by chance are no lasting rise.
+            let lasts = as_before.is_exceeded_by(later_half(&period.evidence), 1.0);
+            if lasts && is_overdue(timeline, &period.outage, sample.start) {
                 return State::Missed(period.outage.clone());
             }
             working_since = samples.get(position + 1).unwrap_or(sample).end;
@@ -84,11 +87,23 @@ pub(super) fn judge(timeline: &Timeline, series: &Series) -> State {
             results.add(sample.result, sample.count);
             expected.is_met_by(results, size)
         });
-    if is_met || is_out_of_requests(timeline, series, first.start, size.saturating_sub(window.seen)) {
+    // Requests may be too few to ever show more. Health checks and `verify` can be repeated instead.
+    let has_waited = timeline.active(first.start, timeline.until)
+        >= timeline.limits.timeout.max(timeline.limits.sampling_time);
+    let is_enough = timeline.is_closed || has_waited && results.share() <= expected.limit();
+    if is_met || is_enough && series.signal == Signal::Requests {
         State::Working(working_since)
     } else {
         State::Open(Outage { results, ..new_outage(series, first.start) })
     }
+}
+
+/// The later half of some results, given their sums up to each sample.
+fn later_half(sums: &[Tally]) -> Tally {
+    let all = sums.last().copied().unwrap_or_default();
+    let earlier =
+        sums[..sums.partition_point(|sum| sum.total <= all.total / 2)].last().copied().unwrap_or_default();
+    Tally { total: all.total - earlier.total, errors: all.errors - earlier.errors }
 }
 
 /// When the last node or operation that was down after the fault came back. Until then, errors are expected.
@@ -133,14 +148,6 @@ fn window_size(timeline: &Timeline, series: &Series, samples: &[&Sample]) -> u64
         Signal::Requests if has_relapsed => size * 2,
         _ => size.min(came_within(QUICK_CHECK).max(CLEAN_WINDOW)),
     }
-}
-
-/// Whether the workload will send no more requests, or too few to ever fill the window, which lacks
-/// `missing` results since the time `first`. Health checks and `verify` can be repeated instead.
-fn is_out_of_requests(timeline: &Timeline, series: &Series, first: Time, missing: u64) -> bool {
-    let waited = timeline.active(first, timeline.until);
-    let has_waited = waited >= timeline.limits.timeout.max(timeline.limits.sampling_time);
-    series.signal == Signal::Requests && (timeline.is_closed || missing > 0 && has_waited)
 }
 
 /// The most recent samples, over which the error rate is measured.

@@ -30,9 +30,7 @@ struct Requests {
     began: Time,
     attempts: Attempts,
     timeouts: u64,
-    last_error: Option<String>,
-    /// Whether stalls may have caused one of their errors.
-    has_stalled: bool,
+    evidence: Evidence,
     /// The number of those that another node than the first has answered, and the position of the last one.
     passed_on: (u64, u64),
     count: u64,
@@ -41,9 +39,30 @@ struct Requests {
 #[derive(Default)]
 struct HealthChecks {
     results: Tally,
-    /// The last error, also if it was discarded.
+    evidence: Evidence,
+}
+
+/// What is known about some errors, apart from their number.
+#[derive(Default)]
+struct Evidence {
     last_error: Option<String>,
+    /// Whether stalls may have caused one of them.
     has_stalled: bool,
+    /// Whether the run allows as many from now on. Later successes must then not make them look fewer.
+    is_accepted: bool,
+}
+
+impl Evidence {
+    /// Whether stalls may be the reason why these results have more errors than the `declared` ones.
+    fn blames_stalls(&self, results: Tally, declared: Expectation) -> bool {
+        self.has_stalled && results.share() > declared.limit()
+    }
+
+    /// Accepts these results if they rule out a valid verdict. Returns the share that the run must then allow.
+    fn accept(&mut self, results: Tally, declared: Expectation) -> Expectation {
+        self.is_accepted = declared.is_exceeded_by(results, 1.0) || self.blames_stalls(results, declared);
+        if self.is_accepted { declared.allowing(results) } else { declared }
+    }
 }
 
 #[derive(PartialEq, Eq)]
@@ -95,28 +114,17 @@ impl Errors {
         self.requests.attempts.has_followers(operation)
     }
 
-    fn accept(&mut self, results: Tally) -> Review {
-        if self.are_too_many(results) {
-            self.expected = self.expected.allowing(results);
-        }
-        Review::Stands
-    }
-
-    fn are_too_many(&self, results: Tally) -> bool {
-        self.declared.is_exceeded_by(results, 1.0)
-    }
-
     pub(super) fn add_request(&mut self, completed: &Completed, result: SampleResult) {
         let Completed { open, op, answered, has_stalled, .. } = completed;
         let is_starting = self.is_starting();
         let requests = &mut self.requests;
+        if requests.evidence.is_accepted || result.is_error() && *has_stalled && !is_starting {
+            return;
+        }
         if result.is_error() {
-            if *has_stalled && !is_starting {
-                return;
-            }
             requests.timeouts += u64::from(completed.first_failure() == Some(ReasonKind::TimedOut));
-            requests.last_error = completed.error_text().cloned();
-            requests.has_stalled |= has_stalled;
+            requests.evidence.last_error = completed.error_text().cloned();
+            requests.evidence.has_stalled |= has_stalled;
         }
         requests.count += 1;
         if answered.is_some_and(|node| node != open.first) {
@@ -135,7 +143,9 @@ impl Errors {
         let is_healthy = self.declared.admits(self.of_requests()) && (!has_late_node || self.restarts > 0);
         if is_healthy || self.start.as_ref().is_none_or(|deadline| deadline.has_passed(began)) {
             self.start = None;
-            return self.accept(self.of_requests());
+            let results = self.of_requests();
+            self.expected = self.expected.max(self.requests.evidence.accept(results, self.declared));
+            return Review::Stands;
         }
         self.restarts += 1;
         self.requests = Requests { began: now, ..Requests::default() };
@@ -144,48 +154,53 @@ impl Errors {
     }
 
     pub(super) fn add_health_check(&mut self, node: NodeId, result: &Result<(), Reason>, has_stalled: bool) {
-        let checks = self.health.entry(node).or_default();
-        checks.results.add(SampleResult::of(result.is_ok()), 1);
+        let HealthChecks { results, evidence } = self.health.entry(node).or_default();
+        if evidence.is_accepted {
+            return;
+        }
+        results.add(SampleResult::of(result.is_ok()), 1);
         if let Err(reason) = result {
-            checks.last_error = Some(reason.text.clone());
-            checks.has_stalled |= has_stalled;
+            evidence.last_error = Some(reason.text.clone());
+            evidence.has_stalled |= has_stalled;
         }
     }
 
     /// Decides on the results of a health check. `None` if it needs more. One that has failed needs a whole
     /// window, which begins again if it has too many failures, unless it `is_late`.
     pub(super) fn review_health_check(&mut self, node: NodeId, is_late: bool) -> Option<Review> {
-        let checks = self.health.get_mut(&node)?;
-        if checks.last_error.is_some() && checks.results.total < SHORT_WINDOW {
+        let HealthChecks { results, evidence } = self.health.get_mut(&node)?;
+        if evidence.last_error.is_some() && results.total < SHORT_WINDOW {
             return None;
         }
-        let results = checks.results;
-        if is_late || self.declared.admits(results) {
-            return Some(self.accept(results));
+        if is_late || self.declared.admits(*results) {
+            self.expected = self.expected.max(evidence.accept(*results, self.declared));
+            return Some(Review::Stands);
         }
-        *checks = HealthChecks { last_error: checks.last_error.take(), ..HealthChecks::default() };
+        // The last error stays, so that the next window must be whole too.
+        (*results, evidence.has_stalled) = (Tally::default(), false);
         Some(Review::BeginsAgain)
     }
 
     /// Whether stalls may be the reason for too many errors.
     pub(super) fn are_of_stalls(&self) -> bool {
-        let health = self.health.values().map(|checks| (checks.results, checks.has_stalled));
-        (health.chain([(self.of_requests(), self.requests.has_stalled)]))
-            .any(|(results, has_stalled)| has_stalled && results.share() > self.declared.limit())
+        self.requests.evidence.blames_stalls(self.of_requests(), self.declared)
+            || self.health.values().any(|checks| checks.evidence.blames_stalls(checks.results, self.declared))
     }
 
     pub(super) fn failing_health_checks(&self) -> impl Iterator<Item = Incident> {
-        let failing = self.health.iter().filter(|(_, checks)| self.are_too_many(checks.results));
+        let failing =
+            self.health.iter().filter(|(_, checks)| self.declared.is_exceeded_by(checks.results, 1.0));
         failing.map(|(node, checks)| Incident::FailingHealthCheck {
             node: *node,
             results: checks.results,
-            error: checks.last_error.clone().unwrap_or_default(),
+            error: checks.evidence.last_error.clone().unwrap_or_default(),
         })
     }
 
     pub(super) fn store(&self, record: &mut Record) {
         record.baseline = self.of_requests();
         record.baseline_timeouts = self.requests.timeouts;
-        record.baseline_error = self.requests.last_error.clone().filter(|_| record.baseline.errors > 0);
+        record.baseline_error =
+            self.requests.evidence.last_error.clone().filter(|_| record.baseline.errors > 0);
     }
 }

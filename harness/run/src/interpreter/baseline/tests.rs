@@ -93,6 +93,8 @@ fn each_further_round_is_twice_as_long_and_a_late_one_stands() {
         sample(&mut baseline, writes(count, millis, |number| number.is_multiple_of(5)));
     }
     assert!(baseline.is_complete());
+    // Later successes must not hide that the run allows so many errors.
+    sample(&mut baseline, successes(5_000));
     assert_eq!(stored(&baseline), Tally { total: 400, errors: 80 });
     assert_eq!(baseline.expected_errors().0, Share::percent(22));
 }

@@ -149,8 +149,8 @@ fn a_crash_loop_does_not_pass_when_one_process_lives_longer() {
 
 #[test]
 fn a_bad_period_needs_more_errors_the_more_samples_came_before_it() {
-    let after = |successes| judged(&REQUESTS, &(".".repeat(successes) + &"x......".repeat(7)));
-    assert_eq!([1, 2000].map(after), ["missed", "pending"]);
+    let after = |successes| judged(&REQUESTS, &(".".repeat(successes) + &"x......".repeat(13)));
+    assert_eq!([1, 500_000].map(after), ["missed", "pending"]);
 }
 
 #[test]
@@ -252,4 +252,14 @@ fn a_backlog_without_progress_is_first_slow_then_overdue_then_stopped() {
     use Progress::{Overdue, Recent, Slow, Stopped};
     let progress = |idle| backlog_progress(limits(seconds(20), seconds(10)), seconds(idle));
     assert_eq!([4, 5, 19, 20, 30, 31].map(progress), [Recent, Slow, Slow, Overdue, Overdue, Stopped]);
+}
+
+#[test]
+fn one_burst_and_a_few_errors_by_chance_are_no_lasting_rise() {
+    let step = Duration::from_millis(100);
+    let after_burst = |later: &str| {
+        let results = ".".repeat(300) + &"x   ".repeat(10) + &later.repeat(8);
+        result(&add(empty(), &REQUESTS, step, &results))
+    };
+    assert_eq!([".............x", "..x"].map(after_burst), ["pending", "missed"]);
 }

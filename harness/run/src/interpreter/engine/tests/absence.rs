@@ -109,8 +109,10 @@ fn run_locks(is_lost: impl Fn(Time, &Call) -> Option<Outcome> + 'static) -> RunV
 
 #[test]
 fn each_lock_must_be_granted_in_the_end() {
-    let lost_reply = |call: &Call| (call.body["key"] == "0").then(|| Outcome::Info("reset".into()));
-    let freed = run_locks(move |now, call| lost_reply(call).filter(|_| now < at(5_000)));
+    let lost_reply = |now, call: &Call| {
+        (now > at(4_000) && call.body["key"] == "0").then(|| Outcome::Info("reset".into()))
+    };
+    let freed = run_locks(move |now, call| lost_reply(now, call).filter(|_| now < at(5_000)));
     assert_verdict(&freed, Status::Valid, "a new write");
-    assert_verdict(&run_locks(move |_, call| lost_reply(call)), Status::Unknown, "stayed taken");
+    assert_verdict(&run_locks(lost_reply), Status::Unknown, "stayed taken");
 }
