@@ -91,8 +91,10 @@ pub(crate) fn report(control_run: &RunVerdict, found: &mut Conclusions) {
 /// A sentence about the history of another `run`. It says so, and loses the numbers of its operations, since
 /// a reader would look them up in the wrong history.
 pub(crate) fn of_other_run(run: &str, sentence: &str) -> String {
-    let mut parts = sentence.split(" (op ");
+    let place = format!("in {run}, ");
+    // A control run may have a control run of its own.
+    let mut parts = sentence.strip_prefix(&place).unwrap_or(sentence).split(" (op ");
     let start = parts.next().unwrap_or_default();
     let rest: String = parts.map(|part| part.split_once(')').map_or(part, |(_, rest)| rest)).collect();
-    format!("in {run}, {start}{rest}")
+    format!("{place}{start}{rest}")
 }

@@ -76,7 +76,7 @@ pub trait Diagnostics {
     /// printed nothing.
     fn last_output(&self, node: NodeId) -> String;
 
-    /// Describes a node that something other than the harness must bring back, and its state.
+    /// Describes a node that is still starting, or that something other than the harness must bring back.
     fn awaited(&self) -> Option<String> {
         None
     }

@@ -130,7 +130,14 @@ impl Diagnostics for LiveWorld {
     }
 
     fn awaited(&self) -> Option<String> {
-        self.nodes.iter().find_map(|node| self.backends.of(node.id).awaited(node))
+        let timeout = self.starts.restart_timeout.as_secs();
+        self.nodes.iter().find_map(|node| {
+            self.backends.of(node.id).awaited(node).or_else(|| {
+                let id = node.id;
+                node.is_starting()
+                    .then(|| format!("{id} to get ready, for at most {timeout} s without faults"))
+            })
+        })
     }
 
     fn damaged(&self) -> Vec<NodeId> {

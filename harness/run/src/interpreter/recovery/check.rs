@@ -261,7 +261,7 @@ impl Recovery<'_> {
         // The last stage may begin again until the longest wait is over, and then has as long once more.
         let longest = limits.catch_up_timeout().saturating_mul(LONGEST_WAIT_TIMEOUTS * 2);
         Some(format!(
-            "{signal} to recover, for at most {} s, or {} min if that keeps coming and going",
+            "{signal} to recover, for at most {} s ({} min if the failures come and go)",
             timeout.as_secs(),
             longest.as_secs().div_ceil(60)
         ))

@@ -24,13 +24,21 @@ const MAX_WRITES: usize = 128;
 /// unknown outcome on a key adds to the work of checkers.
 const PAUSES_PER_TIMEOUT: u32 = 8;
 
+#[derive(Debug)]
+struct Write {
+    invocation: Invocation,
+    /// The time for which it was open.
+    span: Range<Time>,
+    /// Whether it began after the fault, and failed while other writes succeeded.
+    is_suspect: bool,
+}
+
 #[derive(Debug, Default)]
 pub(super) struct InterruptedWrites {
-    /// The writes whose keys have not been written since the fault, the oldest first. Each has the time for
-    /// which it was open.
-    writes: VecDeque<(Invocation, Range<Time>)>,
+    /// The writes whose keys have not been written since the fault, the oldest first.
+    writes: VecDeque<Write>,
     /// The writes that the current check still has to repeat.
-    due: VecDeque<(Invocation, Range<Time>)>,
+    due: VecDeque<Write>,
     /// How often the first of those has failed.
     failures: u32,
     /// When the write was open whose key a check has tried last.
@@ -81,29 +89,37 @@ impl InterruptedWrites {
         if !may_have_met_fault {
             return;
         }
-        let is_covered = |(other, _): &(Invocation, _)| workload.covers(&open.invocation, other);
-        if open.is_write && *is_success && timeline.is_some_and(|timeline| open.invoked >= timeline.healed) {
+        let is_covered = |other: &Write| workload.covers(&open.invocation, &other.invocation);
+        let is_after_fault = timeline.is_some_and(|timeline| open.invoked >= timeline.healed);
+        if open.is_write && *is_success && is_after_fault {
             self.writes.retain(|other| !is_covered(other));
             self.is_serving = true;
-        } else if op.kind == Kind::Info
-            && (self.of_latest_fault < self.max_per_fault
-                || self.is_serving && self.max_per_fault > 0 && !open.is_varied)
-            && !self.writes.iter().any(is_covered)
-        {
+        }
+        if op.kind != Kind::Info {
+            return;
+        }
+        let is_unexplained = self.is_serving && self.max_per_fault > 0 && !open.is_varied;
+        let is_suspect = is_unexplained && is_after_fault;
+        if let Some(earlier) = self.writes.iter_mut().find(|other| is_covered(other)) {
+            earlier.is_suspect |= is_suspect;
+        } else if self.of_latest_fault < self.max_per_fault || is_unexplained {
             self.of_latest_fault += 1;
             if self.writes.len() == MAX_WRITES {
                 self.writes.pop_front();
             }
-            self.writes.push_back((open.invocation.clone(), open.invoked..op.time));
+            let (invocation, span) = (open.invocation.clone(), open.invoked..op.time);
+            self.writes.push_back(Write { invocation, span, is_suspect });
         }
     }
 
     /// Makes the waiting writes due. Overwrites wait until after the final reads, since they could hide a
-    /// lost value.
+    /// lost value. A suspect cannot wait, since the next fault may repair its key.
     pub(super) fn begin_check(&mut self, clients: &Clients<'_>) {
-        if clients.is_unrecorded() || !clients.workload().overwrites() {
-            self.due = std::mem::take(&mut self.writes);
-        }
+        let are_all_due = clients.is_unrecorded() || !clients.workload().overwrites();
+        let (due, waiting): (VecDeque<Write>, VecDeque<Write>) =
+            self.writes.drain(..).partition(|write| are_all_due || write.is_suspect);
+        self.due.extend(due);
+        self.writes = waiting;
     }
 
     pub(super) fn end_check(&mut self) {
@@ -118,7 +134,7 @@ impl InterruptedWrites {
         clients: &mut Clients<'_>,
     ) -> Option<Invocation> {
         loop {
-            let (interrupted, span) = self.due.front()?;
+            let Write { invocation: interrupted, span, .. } = self.due.front()?;
             // If this operation often fails without a fault, the key may never have accepted it.
             let write =
                 clients.write_again(interrupted).filter(|write| baseline.signals().is_reliable(&write.f));

@@ -149,8 +149,9 @@ fn a_crash_loop_does_not_pass_when_one_process_lives_longer() {
 
 #[test]
 fn a_bad_period_needs_more_errors_the_more_samples_came_before_it() {
-    let after = |successes| judged(&REQUESTS, &(".".repeat(successes) + &"x......".repeat(13)));
-    assert_eq!([1, 500_000].map(after), ["missed", "pending"]);
+    let later = "x......".repeat(7) + &".".repeat(400);
+    let after = |successes| judged(&REQUESTS, &(".".repeat(successes) + &later));
+    assert_eq!([1, 2000].map(after), ["at 44", "at 0"]);
 }
 
 #[test]

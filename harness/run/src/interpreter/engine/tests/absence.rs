@@ -6,7 +6,7 @@ use rashomon_core::{Reason, ReasonKind};
 use rashomon_results::{RunVerdict, Status};
 use serde_json::json;
 
-use super::programs::{assert_verdict, reply};
+use super::programs::{TIMEOUT, assert_verdict, reply};
 use super::*;
 use crate::interpreter::fixtures::{NO_FAULTS, TIMEOUTS, at, program};
 use crate::progress::Event;
@@ -93,7 +93,7 @@ fn run_locks(is_lost: impl Fn(Time, &Call) -> Option<Outcome> + 'static) -> RunV
         if call.body["type"] == "acquire" {
             if owners.entry(key).or_insert_with(|| owner.clone()) != owner {
                 return (
-                    MS * 100,
+                    TIMEOUT,
                     Outcome::Info(Reason { kind: ReasonKind::TimedOut, text: "timed out".into() }),
                 );
             }

@@ -15,7 +15,7 @@ use crate::interpreter::fixtures::{NO_FAULTS, program};
 use crate::interpreter::{Interpreter, InterpreterError};
 
 const MS: Duration = Duration::from_millis(1);
-const TIMEOUT: Duration = Duration::from_secs(1);
+pub(super) const TIMEOUT: Duration = Duration::from_secs(1);
 const ONE_KILL: &str = r#""time-limit":"8s","rate":50,
     "nemesis":{"script":[{"at":"1s","for":"1s","do":{"fault":"kill"}}]}"#;
 
@@ -172,6 +172,27 @@ fn an_interrupted_key_must_accept_writes_again_although_it_has_retired() {
         let verdict = run_with_locked_key(workload, Duration::from_hours(1));
         assert_verdict(&verdict, Status::Invalid, "its key accepted no write");
     }
+}
+
+#[test]
+fn the_next_fault_does_not_hide_a_key_that_fails_after_the_last_one() {
+    let two_kills = r#""time-limit":"50s","rate":50,"nemesis":{"script":[
+        {"at":"1s","for":"1s","do":{"fault":"kill"}}, {"at":"40s","for":"1s","do":{"fault":"kill"}}]}"#;
+    let (mut killed, mut broken_key) = (None, None);
+    let mut values = BTreeMap::<String, Value>::new();
+    let verdict = run_program("read-write", two_kills, move |now, faults, call| {
+        let key = call.body["key"].to_string();
+        let is_back = faults == 1 && now > *killed.get_or_insert(now) + MS * 1_300;
+        if is_back && call.body["type"] == "write" && *broken_key.get_or_insert(key.clone()) == key {
+            return (MS, Outcome::Info("locked".into()));
+        }
+        let value = values.entry(key).or_default();
+        if let Some(written) = call.body.get("value") {
+            *value = written.clone();
+        }
+        (MS, reply(call, "value", value.clone()))
+    });
+    assert_verdict(&verdict, Status::Invalid, "its key accepted no write");
 }
 
 #[test]
