@@ -122,7 +122,8 @@ pub enum ReasonKind {
     Unsent,
     /// A node asked the client to send fewer requests.
     Throttled,
-    /// A node answered that it cannot serve now, as with status 503. The request may still have had an effect.
+    /// A node answered that it cannot serve now, as with status 503. The request may still have had an
+    /// effect.
     Overloaded,
     /// A node aborted the request, and its error code does not say why.
     Aborted,

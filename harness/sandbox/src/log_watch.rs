@@ -15,7 +15,8 @@ const DETECTORS: &str =
     r"(ERROR|WARNING): \w+Sanitizer: |:\d+:\d+: runtime error: |WARNING: DATA RACE|Possible data race during";
 /// Each of those lines has one of these texts, which are much faster to find.
 const DETECTOR_WORDS: [&str; 4] = ["Sanitizer: ", ": runtime error: ", "DATA RACE", "data race during"];
-/// How language runtimes begin their reports, and how servers report a segmentation fault of a worker process.
+/// How language runtimes begin their reports, and how servers report a segmentation fault of a worker
+/// process.
 const REPORTS: [&str; 9] = [
     " panicked at ",
     "panic: ",

@@ -1,4 +1,5 @@
-//! The parts of a verdict that the judge works on. They begin as those of the [`Record`], which it only reads.
+//! The parts of a verdict that the judge works on. They begin as those of the [`Record`], which it only
+//! reads.
 
 use rashomon_core::{Anomaly, Class, Problem};
 use rashomon_results::{Coverage, Note};

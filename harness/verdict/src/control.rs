@@ -12,8 +12,8 @@ pub(crate) enum Settled {
     /// It is correct behaviour, by this rule.
     Allowed(ToleranceRule),
     Violation {
-        /// A sentence about the suspected fault. Stalls get none, so that a violation reads the same on a busy
-        /// machine.
+        /// A sentence about the suspected fault. Stalls get none, so that a violation reads the same on a
+        /// busy machine.
         finding: Option<String>,
         /// That fault, if the system fails only with it.
         needed: Option<FaultKind>,

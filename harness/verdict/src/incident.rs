@@ -133,6 +133,7 @@ impl Incident {
 }
 
 impl fmt::Display for Incident {
+    #[expect(clippy::too_many_lines, reason = "it is one table")]
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Incident::HarnessFailed { error } => write!(f, "the harness could not go on: {error}"),

@@ -131,12 +131,12 @@ pub(crate) fn decide(
         write_operations: record.write_operations.clone(),
         notes,
         errors: record.errors.clone().commonest(),
-        ..RunVerdict::new(checkers, coverage, problems, record.totals.clone(), record.ended).with_noun(noun)
+        ..RunVerdict::new(checkers, coverage, problems, record.totals, record.ended).with_noun(noun)
     }
 }
 
-/// Decides whether an exit or a missed deadline is allowed, inconclusive or a violation. Returns the rule that
-/// tolerates it, unless it is a violation.
+/// Decides whether an exit or a missed deadline is allowed, inconclusive or a violation. Returns the rule
+/// that tolerates it, unless it is a violation.
 fn weigh(
     Observation { check, symptom, mut anomaly, count }: Observation,
     record: &Record,

@@ -49,7 +49,6 @@ impl LastAcquires {
         match (op.f.as_str(), op.kind, attempt) {
             ("acquire", Kind::Invoke, Some(attempt)) => attempt.owner = owner(&op.value).unwrap_or_default(),
             ("acquire", Kind::Ok, Some(attempt)) => attempt.is_granted = true,
-            ("acquire", Kind::Info, _) => lock.owners.extend(owner(&op.value)),
             ("release", Kind::Invoke, _) => {}
             ("release", kind, Some(attempt)) => {
                 let is_answered = kind == Kind::Ok || op.error_code() == Some(ErrorCode::PreconditionFailed);
@@ -58,7 +57,7 @@ impl LastAcquires {
             ("release", ..) if is_foreign(&op.value) => {}
             ("release", Kind::Ok, _) if granter == node(op) => lock.released_at = granter,
             // If locks belong to a process, a release at another node has had no effect either.
-            ("release", ..) => lock.owners.extend(owner(&op.value)),
+            ("acquire", Kind::Info, _) | ("release", ..) => lock.owners.extend(owner(&op.value)),
             _ => {}
         }
     }

@@ -134,8 +134,8 @@ pub(crate) enum Flaw {
     CrashesAtRestart,
     /// After a crash, the store never gets ready.
     HangsAtRestart,
-    /// The last node exits this long after the end of the latest fault. Its next process exits too, during its
-    /// start.
+    /// The last node exits this long after the end of the latest fault. Its next process exits too, during
+    /// its start.
     LateExit(Duration),
     /// The same, but also this long after the start of the workload.
     IdleExit(Duration),

@@ -43,8 +43,8 @@ pub(crate) fn latency(length: Duration) -> Truth {
     side(length < REQUEST_TIMEOUT, length > REQUEST_TIMEOUT)
 }
 
-/// This percentage of the health checks fails. Two percent are allowed, and a check with only a few results can
-/// pass between two failures.
+/// This percentage of the health checks fails. Two percent are allowed, and a check with only a few results
+/// can pass between two failures.
 pub(crate) fn failed_health_checks(percent: u32) -> Truth {
     side(percent <= 2, percent >= 25)
 }

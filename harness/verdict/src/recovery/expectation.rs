@@ -1,7 +1,7 @@
 //! The share of errors that a healthy system may have, and the tests that compare results with it.
 //!
-//! The user says what is healthy, with `expected-errors`. The same tests apply before the first fault, in each
-//! mix, and after each fault.
+//! The user says what is healthy, with `expected-errors`. The same tests apply before the first fault, in
+//! each mix, and after each fault.
 
 use super::{Share, Tally};
 use crate::thresholds::{CHANCE, ERROR_FACTOR, EXPECTED_ERRORS, SHORT_WINDOW, WINDOW};

@@ -52,7 +52,8 @@ fn live_view(screen: &Arc<Screen>, name: &str, plan: &Plan, nodes: &[NodeId]) ->
     Box::new(screen.begin(name, Some(Run::new(plan, nodes, Detail::Strips))))
 }
 
-/// Shows only the long waits of a run, above the progress bar of its command. The text is the name of the run.
+/// Shows only the long waits of a run, above the progress bar of its command. The text is the name of the
+/// run.
 pub(crate) struct Waits<'a>(pub(crate) &'a ProgressBar, pub(crate) &'a str);
 
 impl Observer for Waits<'_> {

@@ -70,7 +70,8 @@ pub(in crate::execute) fn run(
 ) -> Option<RunVerdict> {
     // The last recovery may take as long as the start.
     let length = original.record.totals.start.since(Time::ZERO) * 2 + plan.time_limit + final_waits(plan);
-    // A correct program often needs a run without faults to be valid. Like a check, it may overrun the budget.
+    // A correct program often needs a run without faults to be valid. Like a check, it may overrun the
+    // budget.
     let is_check = plan.kinds().is_empty() && !original.record.has_failed;
     let budget = if is_check { TimeBudget::default() } else { settings.budget.clone() };
     if !budget.fits(length + wrap_up(length)) {

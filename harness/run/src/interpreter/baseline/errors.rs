@@ -1,7 +1,7 @@
 //! Counts the errors of a program between its start and the first fault.
 //!
-//! The start is over after a *round* of requests with no more errors than expected. Each further round is twice
-//! as long, so that lasting errors cannot pass by luck. A round that begins late stands in any case.
+//! The start is over after a *round* of requests with no more errors than expected. Each further round is
+//! twice as long, so that lasting errors cannot pass by luck. A round that begins late stands in any case.
 
 use std::collections::BTreeMap;
 
@@ -58,7 +58,8 @@ impl Evidence {
         self.has_stalled && results.share() > declared.limit()
     }
 
-    /// Accepts these results if they rule out a valid verdict. Returns the share that the run must then allow.
+    /// Accepts these results if they rule out a valid verdict. Returns the share that the run must then
+    /// allow.
     fn accept(&mut self, results: Tally, declared: Expectation) -> Expectation {
         self.is_accepted = declared.is_exceeded_by(results, 1.0) || self.blames_stalls(results, declared);
         if self.is_accepted { declared.allowing(results) } else { declared }

@@ -1,8 +1,8 @@
 //! The baseline: what the system could do before the first fault. To count as healthy later, it must still be
 //! able to do that.
 //!
-//! A program may answer its first request while some of its backends are still starting. So its baseline begins
-//! again until it has no more [errors] than expected.
+//! A program may answer its first request while some of its backends are still starting. So its baseline
+//! begins again until it has no more [errors] than expected.
 
 mod errors;
 mod writes;
@@ -166,8 +166,8 @@ impl Baseline {
         !self.is_open && self.errors.as_ref().is_some_and(|errors| errors.of_requests().total > 0)
     }
 
-    /// How a request counts towards the share of errors. `None` if it has failed as it may in a healthy system.
-    /// `may_block` says whether such a system may let it wait.
+    /// How a request counts towards the share of errors. `None` if it has failed as it may in a healthy
+    /// system. `may_block` says whether such a system may let it wait.
     pub(super) fn result_of(&self, completed: &Completed, may_block: bool) -> Option<SampleResult> {
         let Completed { open, op, .. } = completed;
         let result = completed.result_without_retries();
@@ -181,8 +181,8 @@ impl Baseline {
         (!(result.is_error() && is_healthy)).then_some(result)
     }
 
-    /// Adds a request of the usual mix, with its `samples` for each signal. `is_overloaded` says whether another
-    /// mix may still keep the system from serving.
+    /// Adds a request of the usual mix, with its `samples` for each signal. `is_overloaded` says whether
+    /// another mix may still keep the system from serving.
     pub(super) fn add_request(
         &mut self,
         completed: &Completed,
@@ -201,11 +201,15 @@ impl Baseline {
         // Later requests must not change what a recovery requires, since the system may degrade.
         if !self.is_complete() {
             self.requests += 1;
-            samples.into_iter().for_each(|(signal, result)| self.signals.add(signal, result));
+            for (signal, result) in samples {
+                self.signals.add(signal, result);
+            }
             self.has_frozen = starvation::has_long_stall(&self.clock.stalls(), Time::ZERO..completed.op.time);
         }
         let Some(errors) = &mut self.errors else { return };
-        result.into_iter().for_each(|result| errors.add_request(completed, result));
+        if let Some(result) = result {
+            errors.add_request(completed, result);
+        }
         if errors.is_starting() && self.requests >= errors.round_size() {
             self.review(completed.op.time);
         }

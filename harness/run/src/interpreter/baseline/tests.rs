@@ -135,7 +135,7 @@ fn a_health_check_that_has_failed_must_pass_ten_times() {
     // Returns the number of checks that the start has taken, and whether the verdict can still be valid.
     let run = |fails: fn(u64) -> bool| {
         let mut baseline = before_faults();
-        let checks = (1..).find(|count| {
+        let checks = (1..1000).find(|count| {
             baseline.add_health_check(N1, &if fails(*count) { Err("503".into()) } else { Ok(()) }, false);
             baseline.has_health_checks(N1, Duration::from_millis(500 * count))
         });

@@ -1,8 +1,8 @@
 //! Follows up on the server errors in a random mix while no fault is active.
 //!
-//! Clearly more errors than expected make the mix a *suspect*. They may still belong to the last fault, as when
-//! a burst meets the dead connections of a pool. So the usual mix comes back for one round, and the suspect is
-//! then repeated. The next fault waits for that.
+//! Clearly more errors than expected make the mix a *suspect*. They may still belong to the last fault, as
+//! when a burst meets the dead connections of a pool. So the usual mix comes back for one round, and the
+//! suspect is then repeated. The next fault waits for that.
 
 use rashomon_core::generator::Mix;
 use rashomon_verdict::Incident;
@@ -67,8 +67,8 @@ impl MixErrors {
         true
     }
 
-    /// Ends a round, and returns the mix that the next one must repeat, if any. A slow program may need several
-    /// rounds for enough results.
+    /// Ends a round, and returns the mix that the next one must repeat, if any. A slow program may need
+    /// several rounds for enough results.
     pub(super) fn end_round(&mut self) -> Option<Mix> {
         let is_healthy = self.results.total > 0 && self.results.share() <= self.expected.limit();
         if is_healthy || matches!(self.state, State::Pausing(_)) {

@@ -4,12 +4,12 @@
 //! into *rounds*. Most rounds have a random mix, with bursts or without pauses, and the others have the usual
 //! one.
 //!
-//! The usual mix replaces that of the round whenever the baseline or a recovery is being measured, and only its
-//! requests are their samples.
+//! The usual mix replaces that of the round whenever the baseline or a recovery is being measured, and only
+//! its requests are their samples.
 //!
 //! A random mix must not overload a program. It gets more clients only while they are answered quickly, and
-//! a refusal or a timeout ends it. If that outlasts the mix, such arrivals do not come again. Other errors are
-//! [the program's own](super::mix_errors).
+//! a refusal or a timeout ends it. If that outlasts the mix, such arrivals do not come again. Other errors
+//! are [the program's own](super::mix_errors).
 
 use std::time::Duration;
 
@@ -184,8 +184,8 @@ impl<'a> Mixer<'a> {
     pub(crate) fn observe(&mut self, completed: &Completed, result: Option<SampleResult>) {
         let is_error = result.is_some_and(SampleResult::is_error);
         let is_healthy = self.situation == Situation::Healthy;
-        // Only a program can declare its errors, and gets a control run. For other systems, each error just ends
-        // the mix.
+        // Only a program can declare its errors, and gets a control run. For other systems, each error just
+        // ends the mix.
         let is_followed_up = is_healthy && self.plan.system.kind.is_program();
         let may_be_ours = completed.may_be_overload() || completed.has_stalled || self.overload.lasts();
         let has_failed = is_error && (may_be_ours || !is_followed_up);

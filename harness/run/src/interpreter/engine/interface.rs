@@ -549,8 +549,8 @@ impl<'a> Interpreter<'a> {
         self.faults.leader_changes()
     }
 
-    /// When the last fault of a program was healed, if no check has passed since. All checks at the end of the
-    /// run then share one deadline, which counts from that time.
+    /// When the last fault of a program was healed, if no check has passed since. All checks at the end of
+    /// the run then share one deadline, which counts from that time.
     pub(crate) fn unchecked_healing(&self) -> Option<Time> {
         self.faults
             .calm_since()

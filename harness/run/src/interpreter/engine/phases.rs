@@ -137,7 +137,8 @@ impl Interpreter<'_> {
         }
     }
 
-    /// Lets the clients go on beyond the time limit if errors without a fault are neither cleared nor confirmed.
+    /// Lets the clients go on beyond the time limit if errors without a fault are neither cleared nor
+    /// confirmed.
     fn resolve_suspicions(&mut self) -> Step {
         let has_suspicion = self.baseline.is_suspicious() || self.clients.mixer.errors.is_open();
         if !has_suspicion || self.faults.quiet_since().is_none() || self.plan.measure.is_some() {

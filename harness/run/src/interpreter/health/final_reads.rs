@@ -314,7 +314,7 @@ fn readers(
             let left = vec![share; passes].concat().into();
             let fallback =
                 if share[0].node.is_some() { Fallback::Always } else { run.baseline().fallback(node) };
-            let timeline = new_timeline(run, Signal::FinalReads(node), limits);
+            let timeline = new_timeline(run, &Signal::FinalReads(node), limits);
             let is_down = timeline.series.iter().any(|series| !series.samples.is_empty());
             readers.insert(
                 run.new_client(node),
@@ -339,7 +339,7 @@ fn readers(
 }
 
 /// A timeline for the reads of one client.
-fn new_timeline(run: &Interpreter<'_>, signal: Signal, limits: Limits) -> Timeline {
+fn new_timeline(run: &Interpreter<'_>, signal: &Signal, limits: Limits) -> Timeline {
     let healed = run.unchecked_healing();
     let mut timeline = Timeline::new(healed.unwrap_or(run.calm_from()), limits);
     timeline.require(signal.clone(), Tally::default());
@@ -348,7 +348,7 @@ fn new_timeline(run: &Interpreter<'_>, signal: Signal, limits: Limits) -> Timeli
         && run.last_success() < Some(healed)
         && run.elapsed(healed) < limits.timeout
     {
-        timeline.add(&signal, healed..healed, SampleResult::Error);
+        timeline.add(signal, healed..healed, SampleResult::Error);
     }
     timeline
 }
