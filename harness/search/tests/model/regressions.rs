@@ -113,7 +113,7 @@ fn a_locked_key_is_found_although_its_errors_are_rare() {
     let flaw = Some(Flaw::LockedKey);
     let program = Program { layout: Layout::Tiers, workload: Workload::Register, traits, flaw };
     let script = script_text(&[step(2, 2, "kill", "db"), step(22, 2, "kill", "api")], 27);
-    let plan = format!("seed = 93\nrate = 3\nconcurrency = 7\nmixes.recorded = []\n{script}");
+    let plan = format!("seed = 92\nrate = 3\nconcurrency = 7\nmixes.recorded = []\n{script}");
     Scenario::new(program, &plan).run().assert_invalid("slow-recovery");
 }
 
