@@ -100,7 +100,7 @@ pub(crate) fn read_all(
     }
     let start = run.calm_from();
     let timeout = run.baseline().recovery_timeout;
-    let patience = timeout.max(run.plan().system.settle);
+    let idle_timeout = timeout.max(run.plan().system.settle);
     let mut round = Round::default();
     let mut has_announced_failure = false;
     let mut last_done = start;
@@ -110,13 +110,13 @@ pub(crate) fn read_all(
     loop {
         let now = run.now();
         let idle = run.elapsed(last_done);
-        if idle >= patience * LONGEST_WAIT_TIMEOUTS {
+        if idle >= idle_timeout * LONGEST_WAIT_TIMEOUTS {
             for reader in readers.values_mut() {
                 reader.due.take_if(|due| *due <= now);
             }
         }
         let due = send_due_reads(run, &mut readers, &throttles)?;
-        if idle >= patience * (LONGEST_WAIT_TIMEOUTS + 1) || !run.crashed().is_empty() {
+        if idle >= idle_timeout * (LONGEST_WAIT_TIMEOUTS + 1) || !run.crashed().is_empty() {
             break;
         }
         if due.is_none() && run.is_idle() {
