@@ -7,7 +7,7 @@ use rashomon_core::{Op, Phase, Value};
 
 use crate::expected::Sets;
 use crate::workload::{Request, RequestExample, Workload, WorkloadInfo, expect_type, list};
-use crate::{Absence, Backlog, Field};
+use crate::{Backlog, Field, Sightings};
 
 /// The workloads `g-set` and `broadcast`: one set, which every node shows completely once the faults are
 /// healed and the system had time to settle. Both have the messages of Maelstrom, which has no keys.
@@ -122,8 +122,8 @@ impl Workload for EventualSet {
         self.expected.as_ref().is_some_and(|expected| expected.is_behind(completion))
     }
 
-    fn take_absence(&mut self) -> Option<Absence> {
-        self.expected.as_mut()?.take_absence()
+    fn sightings(&mut self) -> Option<&mut Sightings> {
+        Some(&mut self.expected.as_mut()?.sightings)
     }
 
     fn converges(&self) -> bool {

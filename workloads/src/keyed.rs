@@ -5,7 +5,7 @@ use rashomon_core::rpc::Body;
 use rashomon_core::{Kind, Op, Rng, Time, Value};
 
 use crate::expected::Sets;
-use crate::{Absence, Backlog, Request, Workload};
+use crate::{Backlog, Request, Sightings, Workload};
 
 /// Maximum number of operations that are generated to find one with a given name.
 const MAX_DRAWS: usize = 1000;
@@ -115,8 +115,8 @@ impl<W: KeyedWorkload> Workload for Keyed<W> {
         self.expected.as_ref().is_some_and(|expected| expected.is_behind(completion))
     }
 
-    fn take_absence(&mut self) -> Option<Absence> {
-        self.expected.as_mut()?.take_absence()
+    fn sightings(&mut self) -> Option<&mut Sightings> {
+        Some(&mut self.expected.as_mut()?.sightings)
     }
 
     fn track_backlog(&mut self) {

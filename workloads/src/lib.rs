@@ -67,7 +67,7 @@ pub use effects::Effects;
 pub use election::Election;
 pub use eventual_counter::EventualCounter;
 pub use eventual_set::EventualSet;
-pub use expected::Absence;
+pub use expected::{Absence, Sightings};
 pub use files::Files;
 pub use kafka::Kafka;
 pub use keyed::KeyedWorkload;

@@ -9,9 +9,8 @@ use rashomon_core::rpc::{Body, MISSING, Meaning, PENDING};
 use rashomon_core::{Kind, Op, Time, Value};
 use serde_json::json;
 
-use crate::expected::Sightings;
 use crate::workload::{Request, RequestExample, ValuesPerReply, Workload, WorkloadInfo, expect_type};
-use crate::{Absence, Backlog, Field, Register};
+use crate::{Backlog, Field, Register, Sightings};
 
 /// Values begin above this number, so that they differ from serial ids, and are long enough for a title.
 const FIRST: i64 = 1000;
@@ -258,8 +257,8 @@ impl Workload for Records {
         self.sightings = Some(Sightings::default());
     }
 
-    fn take_absence(&mut self) -> Option<Absence> {
-        self.sightings.as_mut()?.take_absence()
+    fn sightings(&mut self) -> Option<&mut Sightings> {
+        self.sightings.as_mut()
     }
 
     fn is_behind(&self, _invocation: &Invocation, completion: &Op) -> bool {

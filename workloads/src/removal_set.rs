@@ -11,7 +11,7 @@ use crate::expected::Sets;
 use crate::keyed::KeyedWorkload;
 use crate::options::{self, Reads};
 use crate::workload::{Request, RequestExample, ValuesPerReply, Workload, WorkloadInfo, expect_type};
-use crate::{Absence, Field, Set};
+use crate::{Field, Set, Sightings};
 
 /// The workload `or-set`: every element is added once, and most are removed once, after their add was
 /// acknowledged.
@@ -146,8 +146,8 @@ impl Workload for RemovalSet {
         self.expected.as_ref().is_some_and(|expected| expected.is_behind(completion))
     }
 
-    fn take_absence(&mut self) -> Option<Absence> {
-        self.expected.as_mut()?.take_absence()
+    fn sightings(&mut self) -> Option<&mut Sightings> {
+        Some(&mut self.expected.as_mut()?.sightings)
     }
 
     fn converges(&self) -> bool {

@@ -8,9 +8,9 @@ pub use rashomon_core::rpc::RequestExample;
 use rashomon_core::{Kind, NodeId, Op, ParseError, Rng, Value};
 
 use crate::{
-    Absence, AckQueue, AppendOnly, Backlog, Bank, Batch, Cluster, Consensus, ConsumerGroup, Counter, Echo,
-    Effects, Election, EventualCounter, EventualSet, Field, Files, Kafka, Lock, Lookup, Mutex, Queue,
-    Records, Register, RemovalSet, Set, Stream, Transactions, UniqueIds, Watch, Znodes,
+    AckQueue, AppendOnly, Backlog, Bank, Batch, Cluster, Consensus, ConsumerGroup, Counter, Echo, Effects,
+    Election, EventualCounter, EventualSet, Field, Files, Kafka, Lock, Lookup, Mutex, Queue, Records,
+    Register, RemovalSet, Set, Sightings, Stream, Transactions, UniqueIds, Watch, Znodes,
 };
 
 /// A request body, and whether the request only reads.
@@ -102,9 +102,9 @@ pub trait Workload: Generator<Invocation> {
     #[doc(hidden)]
     fn allow_lag(&mut self) {}
 
-    /// If a recent read has shown data again that its node had lacked, returns for how long it was missing.
+    /// The data that each node has shown, if the workload [allows lag](Self::allow_lag) and follows that.
     #[doc(hidden)]
-    fn take_absence(&mut self) -> Option<Absence> {
+    fn sightings(&mut self) -> Option<&mut Sightings> {
         None
     }
 

@@ -26,16 +26,20 @@ pub(super) fn report(record: &Record, rules: &Rules, found: &mut Conclusions) {
     // If the budget or `--only` has left out trials, some kinds of fault may have had no effect. That does
     // not make the run vacuous, unless the user has named one that was never injected; the verdict lists
     // those kinds as untested. But stalls must not have used up the budget, since a calm machine might have
-    // found a violation in that time.
+    // found a violation in that time. The same holds for trials that did not fit into the time limit.
     let is_starved = starvation::is_starved(&record.stalls, Time::ZERO..record.totals.duration);
     let is_out_of_time = record.ended == Ended::Budget && !is_starved;
+    let has_trials_left =
+        record.ended == Ended::TimeLimit && !record.remaining_trials.is_empty() && !is_starved;
     for fault in found.coverage.iter_mut().filter(|fault| fault.took_effect == 0) {
         // A custom fault that was injected without effect has a failing command, which more time would not
         // fix.
         if fault.kind.is_custom() && fault.injected > 0 {
             continue;
         }
-        fault.idle |= is_out_of_time || guarantees.is_selection && fault.injected > 0;
+        let is_left_out =
+            if guarantees.is_selection { fault.injected > 0 } else { has_trials_left && fault.injected == 0 };
+        fault.idle |= is_out_of_time || is_left_out;
         fault.idle &= !record.missing_kinds.iter().any(|name| name == fault.kind.name());
     }
     let faults = || found.coverage.iter();

@@ -88,8 +88,16 @@ fn by_restart_policy(
     let may_have_reached = |fault: &&InjectedFault| {
         // Crashes of the first start explain nothing once the system serves.
         let is_over = fault.until < start && start <= exit.at;
+        // All that the end of an earlier process leaves to this one is its data.
+        let is_own_restart = fault.kind.ends_process()
+            && fault.nodes == [exit.node]
+            && fault.from < exit.started
+            && exit.has_served;
         let aftermath = guarantees.recovery_time + fault.sets_back;
-        !is_over && fault.from <= exit.at && stalls.active(fault.until..exit.started) <= aftermath
+        !is_over
+            && !is_own_restart
+            && fault.from <= exit.at
+            && stalls.active(fault.until..exit.started) <= aftermath
     };
     let mut suspects = faults.iter().filter(may_have_reached).peekable();
     suspects.peek()?;

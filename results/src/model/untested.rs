@@ -77,6 +77,7 @@ pub fn of_run(verdict: &RunVerdict, known: &[UntestedFault]) -> Vec<UntestedFaul
             (0, _) if verdict.ended.is_aborted() => "the run ended before its turn",
             _ if verdict.ended == Ended::Shell => "no request or message met it",
             (0, _) if verdict.ended == Ended::Budget => return UntestedFault::without_time(fault.kind),
+            (0, true) => return UntestedFault::without_time(fault.kind),
             (0, _) => "never injected; try a longer --time-limit",
             _ if fault.kind.is_custom() => "its `start` failed or did nothing; see nodes/*/commands.log",
             (_, true) if fault.kind.is_connection() => {

@@ -16,8 +16,7 @@ use rashomon_core::{Kind, Op, Time};
 
 pub(crate) use queues::Queues;
 pub(crate) use sets::Sets;
-pub use sightings::Absence;
-pub(crate) use sightings::Sightings;
+pub use sightings::{Absence, Sightings};
 pub(crate) use sums::Sums;
 pub(crate) use versions::Versions;
 

@@ -5,13 +5,13 @@ use std::collections::{BTreeMap, BTreeSet};
 use rashomon_core::generator::Keys;
 use rashomon_core::{Kind, Op, Value};
 
-use super::{Absence, Sightings, key, prune};
+use super::{Sightings, key, prune};
 
 /// Sets of unique integers. Every operation other than `read` and `remove` adds an element.
 #[derive(Debug, Default)]
 pub(crate) struct Sets {
     by_key: BTreeMap<String, Set>,
-    sightings: Sightings,
+    pub(crate) sightings: Sightings,
 }
 
 #[derive(Debug, Default)]
@@ -59,10 +59,6 @@ impl Sets {
     /// The result of a read, without its order.
     pub(crate) fn state(read: &Op) -> Value {
         elements(read).into_iter().collect()
-    }
-
-    pub(crate) fn take_absence(&mut self) -> Option<Absence> {
-        self.sightings.take_absence()
     }
 
     pub(crate) fn prune(&mut self, keys: &Keys) {

@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
+use std::time::Duration;
 
 use rashomon_core::generator::Keys;
 use rashomon_core::{Kind, NodeId, Op, Time};
@@ -13,13 +14,13 @@ use super::{Invocations, key, prune};
 pub struct Absence {
     /// The node that answered the reads.
     pub node: NodeId,
-    /// From the end of the first read that lacked the data to the beginning of the last.
+    /// From the end of the first read that lacked the data to the beginning of the last, at one process.
     pub span: Range<Time>,
 }
 
 /// The elements that each node has shown. Data that never returns is left to the checkers.
 #[derive(Debug, Default)]
-pub(crate) struct Sightings {
+pub struct Sightings {
     invocations: Invocations,
     by_key: BTreeMap<String, Vec<Sighting>>,
     /// The longest absence that has ended since the last was taken.
@@ -31,7 +32,21 @@ struct Sighting {
     element: i64,
     node: NodeId,
     first_shown: Time,
+    /// The reads that have lacked the element since the node's current process began.
     missing: Option<Range<Time>>,
+    /// The longest such span at an earlier process, since the element was last shown.
+    missed_earlier: Option<Range<Time>>,
+}
+
+fn length(span: &Range<Time>) -> Duration {
+    span.end.since(span.start)
+}
+
+impl Sighting {
+    /// Ends the current absence, and returns the longest since the element was last shown.
+    fn take_longest(&mut self) -> Option<Range<Time>> {
+        self.missed_earlier.take().into_iter().chain(self.missing.take()).max_by_key(length)
+    }
 }
 
 impl Sightings {
@@ -41,14 +56,14 @@ impl Sightings {
         let Some(mut shown) = shown.filter(|_| op.kind == Kind::Ok) else { return };
         let Some(node) = op.node.as_ref().and_then(|name| name.parse().ok()) else { return };
         let sightings = self.by_key.entry(key(op).to_owned()).or_default();
-        let length = |span: &Range<Time>| span.end.since(span.start);
         for sighting in sightings.iter_mut().filter(|sighting| sighting.node == node) {
             if !shown.remove(&sighting.element) {
                 if invoked >= sighting.first_shown {
                     let span = sighting.missing.get_or_insert(op.time..op.time);
                     span.end = span.end.max(invoked);
                 }
-            } else if let Some(span) = sighting.missing.take_if(|span| invoked >= span.start)
+            } else if sighting.missing.as_ref().is_none_or(|span| invoked >= span.start)
+                && let Some(span) = sighting.take_longest()
                 && self.longest.as_ref().is_none_or(|longest| length(&longest.span) < length(&span))
             {
                 self.longest = Some(Absence { node, span });
@@ -60,10 +75,20 @@ impl Sightings {
             node,
             first_shown,
             missing: None,
+            missed_earlier: None,
         }));
     }
 
-    pub(crate) fn take_absence(&mut self) -> Option<Absence> {
+    /// Ends the absences at nodes whose process has ended. If the next process lacks the same data, it may
+    /// have lost it anew, and no read has shown that it was missing in between.
+    pub fn observe_crash(&mut self, nodes: &[NodeId]) {
+        for sighting in self.by_key.values_mut().flatten().filter(|sighting| nodes.contains(&sighting.node)) {
+            sighting.missed_earlier = sighting.take_longest();
+        }
+    }
+
+    /// If a recent read has shown data again that its node had lacked, returns for how long it was missing.
+    pub fn take_absence(&mut self) -> Option<Absence> {
         self.longest.take()
     }
 

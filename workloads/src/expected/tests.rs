@@ -94,7 +94,7 @@ fn an_absence_needs_a_node_that_has_shown_the_data_before_and_afterwards() {
         let mut after = |node, result: &Value| {
             run.node = node;
             run.is_behind(read, result.clone());
-            run.workload.take_absence()
+            run.workload.sightings().unwrap().take_absence()
         };
         for (node, result) in [("n1", &found), ("n2", &missing), ("n2", &missing), ("n2", &found)] {
             assert_eq!(after(node, result), None, "{name}: n2 only lags");
@@ -108,6 +108,25 @@ fn an_absence_needs_a_node_that_has_shown_the_data_before_and_afterwards() {
             "{name}"
         );
     }
+}
+
+#[test]
+fn an_absence_ends_with_the_process_of_its_node_and_is_not_forgotten() {
+    let after_reads = |steps: &[&str]| {
+        let mut run = Run::new("set", Some("7"));
+        run.is_behind("read", json!([7]));
+        for step in steps {
+            match step.parse() {
+                Ok(node) => run.workload.sightings().unwrap().observe_crash(&[node]),
+                Err(_) => drop(run.is_behind("read", json!([]))),
+            }
+        }
+        run.is_behind("read", json!([7]));
+        run.workload.sightings().unwrap().take_absence().unwrap().span
+    };
+    assert_eq!(after_reads(&["lacks", "n2", "lacks"]), Time(4)..Time(5));
+    assert_eq!(after_reads(&["lacks", "n1", "lacks"]), Time(6)..Time(6));
+    assert_eq!(after_reads(&["lacks", "lacks", "n1", "lacks"]), Time(4)..Time(5));
 }
 
 #[test]

@@ -58,6 +58,8 @@ pub(crate) struct Exit {
     pub(crate) start_after_fault: Option<[Duration; 2]>,
     /// After a clock was set back, the effects of a fault may last until it has caught up.
     pub(crate) had_wrong_clock: bool,
+    /// Whether this is not the node's first process.
+    pub(crate) has_restarted: bool,
     pub(crate) has_served: bool,
     pub(crate) has_done_jobs: bool,
 }
@@ -73,8 +75,13 @@ pub(crate) fn exit(program: &Program, exit: &Exit) -> Truth {
         exit.workload_time >= FIRST_START + PRECISION || exit.has_served,
     );
     let limit = RECOVERY_TIMEOUT + settle(program);
+    // The faults may have hit only this node.
+    let may_be_unrelated = exit.has_restarted && exit.has_served;
     let after_fault = exit.start_after_fault.map_or(Truth::Evident, |[least, most]| {
-        side(most + PRECISION <= limit, least >= limit + PRECISION && !exit.had_wrong_clock)
+        side(
+            most + PRECISION <= limit && !may_be_unrelated,
+            least >= limit + PRECISION && !exit.had_wrong_clock,
+        )
     });
     in_first_start.min(after_fault)
 }

@@ -129,6 +129,7 @@ fn a_process_may_exit_if_a_fault_hits_a_message_of_its_start() {
 #[test]
 fn a_restart_policy_covers_only_the_first_start_and_the_effects_of_faults() {
     let server = |started, at| Exit { started: time(started), at: time(at), restarts: true, ..EXIT };
+    let other = |started, at| Exit { node: NodeId(2), ..server(started, at) };
     let idle = |started, at| Exit { has_served: false, ..server(started, at) };
     let recycled = Exit { is_success: true, jobs: JobsDone::Yes, ..idle(0, 13) };
     // The number is the second at which the workload begins.
@@ -145,17 +146,19 @@ fn a_restart_policy_covers_only_the_first_start_and_the_effects_of_faults() {
         (&[], 2, Exit { jobs: JobsDone::No, ..recycled }, Invalid),
         (&[], 2, Exit { restarts: false, ..recycled }, Invalid),
         (&[Kill], 2, server(0, 9), Invalid),
-        (&[Kill], 2, Exit { node: NodeId(2), ..server(0, 25) }, Valid),
-        (&[Kill], 2, Exit { node: NodeId(2), ..server(0, 26) }, Unknown),
+        (&[Kill], 2, other(0, 25), Valid),
+        (&[Kill], 2, other(0, 26), Unknown),
         (&[Kill], 2, Exit { last_success: Some(time(20)), ..server(0, 22) }, Valid),
         (&[Kill], 2, Exit { last_success: Some(time(21)), ..server(0, 22) }, Unknown),
         (&[Clock], 2, Exit { last_success: Some(time(10)), ..server(0, 15) }, Valid),
         (&[Clock], 2, Exit { last_success: Some(time(11)), ..server(0, 15) }, Unknown),
         (&[Kill], 2, Exit { ready_for: Duration::ZERO, ..idle(50, 60) }, Valid),
-        (&[Kill], 2, server(50, 60), Unknown),
-        (&[Kill], 2, server(51, 60), Invalid),
-        (&[Kill], 25, server(20, 30), Invalid),
-        (&[Kill], 25, server(20, 22), Valid),
+        (&[Kill], 2, other(50, 60), Unknown),
+        (&[Kill], 2, other(51, 60), Invalid),
+        (&[Kill], 25, other(20, 30), Invalid),
+        (&[Kill], 25, other(20, 22), Valid),
+        (&[Kill], 2, server(20, 22), Invalid),
+        (&[Kill], 2, idle(20, 22), Valid),
     ] {
         let mut run = record(faults, Some(Symptom::Exit(exit.clone())));
         run.totals.start = time(start);

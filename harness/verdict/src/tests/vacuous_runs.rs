@@ -136,6 +136,21 @@ fn the_budget_may_leave_out_a_fault_that_the_user_has_not_named() {
 }
 
 #[test]
+fn the_time_limit_may_leave_out_the_trial_of_a_fault_that_the_user_has_not_named() {
+    let run = |times| Record {
+        remaining_trials: vec!["membership".to_owned()],
+        ..without_membership(Ended::TimeLimit, times)
+    };
+    for (run, expected) in [
+        (run(0), &[][..]),
+        (run(1), &[NO_EFFECT]),
+        (Record { missing_kinds: vec!["membership".to_owned()], ..run(0) }, &[NEVER_INJECTED]),
+    ] {
+        assert_eq!(problems(&verdict(run, None)), expected);
+    }
+}
+
+#[test]
 fn more_time_would_not_help_a_custom_fault_whose_command_fails() {
     for (times, valid) in [(0, Valid), (1, Unknown)] {
         let run = injected(Ended::Budget, &[(Kill, 1, 1), (custom("compact"), times, 0)]);

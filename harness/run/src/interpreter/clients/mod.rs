@@ -133,6 +133,14 @@ impl<'a> Clients<'a> {
         &mut **self.generator.inner_mut()
     }
 
+    /// Tells the workload that these nodes may just have crashed or restarted.
+    pub(crate) fn observe_crash(&mut self, nodes: &[NodeId]) {
+        self.workload_mut().observe_crash();
+        if let Some(sightings) = self.workload_mut().sightings() {
+            sightings.observe_crash(nodes);
+        }
+    }
+
     /// The acknowledged writes that no read has shown yet, if the workload tracks them.
     pub(crate) fn backlog(&mut self) -> Option<&mut Backlog> {
         self.workload_mut().backlog()

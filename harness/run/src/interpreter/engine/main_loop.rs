@@ -355,7 +355,7 @@ impl Interpreter<'_> {
         let jobs = self.services.jobs_done(exit, progress);
         let exit = ProcessExit { jobs, last_success: self.last_success(), ..exit.clone() };
         if !exit.is_planned() {
-            self.clients.workload_mut().observe_crash();
+            self.clients.observe_crash(&[node]);
         }
         self.recovery.observe_exit(&exit);
         let symptom = Symptom::Exit(exit.clone());

@@ -124,9 +124,9 @@ impl Interpreter<'_> {
                 &[before, after],
                 &self.faults,
             );
-        }
-        if self.faults.active_crashes() != crashes {
-            self.clients.workload_mut().observe_crash();
+            if self.faults.active_crashes() != crashes {
+                self.clients.observe_crash(change.disruption.nodes());
+            }
         }
         self.sample_nodes();
         self.faults.breakpoints.since = self.world.now();

@@ -118,7 +118,7 @@ fn read_through_every_node(run: &mut Interpreter<'_>, thread: usize, reads: &[In
 /// The incident if the latest read has shown data again that its node had lacked for longer than `settle`.
 /// Lag does not explain that, but a cache or a slow start may.
 pub(crate) fn reappearance(run: &mut Interpreter<'_>) -> Option<Incident> {
-    let Absence { node, span } = run.workload_mut().take_absence()?;
+    let Absence { node, span } = run.workload_mut().sightings()?.take_absence()?;
     let missing = run.stalls().active(span);
     (missing > run.plan().system.settle.max(MIN_LAG)).then_some(Incident::Reappeared { node, missing })
 }

@@ -291,6 +291,7 @@ impl Cluster {
                 .had_fault
                 .then(|| [self.healed, self.calm_since].map(|end| process.started.since(end))),
             had_wrong_clock: self.had_wrong_clock,
+            has_restarted: self.nodes[&id].incarnation > 0,
             has_served: process.has_served,
             has_done_jobs: process.jobs > 0,
         };
