@@ -19,6 +19,8 @@ const RESTART_AT_END: &str = "time-limit = '10s'
 const RESTART_SECOND_API: &str = "time-limit = '10s'
     mixes.recorded = []
     nemesis.script = [{ at = '8s', for = '1s', do = { fault = 'kill', target = 'n3' } }]";
+const RESTART_SECOND_API_AT_END: &str = "time-limit = '10s'
+    nemesis.script = [{ at = '8s', do = { fault = 'kill', target = 'n3' } }]";
 
 fn run(layout: Layout, plan: &str, interceptor: Interceptor) -> Outcome {
     let program = Program { layout, workload: Workload::Register, ..Program::default() };
@@ -70,7 +72,7 @@ fn followers_need_not_serve_clients() {
 
 #[test]
 fn a_follower_that_has_referred_reads_must_not_fail_them_at_the_end() {
-    run(Layout::Balanced, RESTART_SECOND_API, |request| match request {
+    run(Layout::Balanced, RESTART_SECOND_API_AT_END, |request| match request {
         Request { is_at_first_api: true, .. } => None,
         Request { has_restarted: true, is_write: false, .. } => Some(Answer::Error("checksum mismatch")),
         _ => Some(Answer::Unavailable("not the leader")),
@@ -124,6 +126,9 @@ fn a_replica_is_stuck_only_after_it_had_time_to_catch_up() {
 #[test]
 fn other_nodes_do_not_hide_one_that_fails_only_reads_or_only_writes() {
     run(Layout::Balanced, RESTART_SECOND_API, unreadable_after_restart)
+        .violates(Liveness, "slow-recovery")
+        .shows("checksum mismatch");
+    run(Layout::Balanced, RESTART_SECOND_API_AT_END, unreadable_after_restart)
         .violates(Liveness, "unreadable")
         .shows("through api-2")
         .shows("checksum mismatch");

@@ -104,3 +104,21 @@ fn a_rise_to_five_percent_of_errors_is_invalid_in_nine_of_ten_runs() {
     };
     assert!((0..10).filter(is_invalid).count() >= 9);
 }
+
+#[test]
+fn a_retry_at_another_node_hides_no_server_error() {
+    let program = Program {
+        layout: Layout::Balanced,
+        workload: Workload::Register,
+        ..Program::with_flaw(Flaw::FailsInBursts)
+    };
+    let plan = "seed = 126\nrate = 20\nconcurrency = 4\nnemesis = { kinds = ['restart'], adaptive = true }";
+    Scenario::new(program, plan).run().has_status(Status::Unknown).shows("null pointer");
+}
+
+#[test]
+fn an_outage_counts_while_the_end_of_a_run_waits_for_queued_work() {
+    let program = Program { layout: Layout::Queue, ..Program::with_flaw(Flaw::ReconnectsLate(seconds(27))) };
+    let plan = script_text(&[step(1, 6, "partition", "db")], 3);
+    Scenario::new(program, &plan).run().assert_invalid("slow-recovery");
+}

@@ -184,17 +184,25 @@ impl BacklogReader {
         }
     }
 
-    /// If this is a read of the backlog, adapts their pace, and records whether it lacked the canary.
+    /// If this is a read of the backlog, adapts their pace, and records whether it has failed or has lacked
+    /// the canary.
     pub(super) fn observe_read(
         &mut self,
         completed: &Completed,
-        timeline: &mut Timeline,
+        open: &mut OpenTimeline,
         plan: &Plan,
         clients: &mut Clients<'_>,
     ) {
         if self.thread != Some(completed.open.thread) {
             return;
         }
+        // While the clients send nothing, only these reads can show that the system is still down.
+        if !open.has(&Signal::Requests) && completed.open.invocation.node.is_none() {
+            let signal = Signal::Operation(completed.open.invocation.f.clone());
+            open.timeline.require(signal.clone(), Tally::default());
+            open.add_request(&signal, completed, completed.result);
+        }
+        let timeline = &mut open.timeline;
         self.throttle.observe(completed, plan, timeline.limits.timeout);
         if let Some(node) = completed.open.invocation.node
             && let Some(canary) = clients.backlog().and_then(|backlog| backlog.canary())

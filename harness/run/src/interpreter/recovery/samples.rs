@@ -35,7 +35,7 @@ impl Recovery<'_> {
     /// mix, and so the share of errors.
     pub(crate) fn observe_own_request(&mut self, completed: &Completed, clients: &mut Clients<'_>) {
         if let Some(open) = &mut self.open {
-            self.backlog.observe_read(completed, &mut open.timeline, self.plan, clients);
+            self.backlog.observe_read(completed, open, self.plan, clients);
         }
     }
 
