@@ -159,8 +159,8 @@ fn history(bytes: &[u8], format: Option<Format>) {
 
 /// Checks a history while it is read.
 fn check_streaming(bytes: &[u8], format: Format, model: &'static str) {
-    let checker = checker_for(Preview { format, checker: Some(model) }, &Question::default())
-        .expect("the model exists");
+    let checker =
+        checker_for(Preview::new(format, Some(model)), &Question::default()).expect("the model exists");
     if let Err(error) = check_stream(&bytes, format, checker.as_ref(), &Budget::new(1 << 20, &|| false)) {
         assert!(error.to_string().starts_with("line "), "the error names no line: {error}");
     }

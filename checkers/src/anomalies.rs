@@ -17,7 +17,7 @@ pub(crate) const MAX_DESCRIBED: usize = 8;
 
 /// Checkers go key by key, and not in the order of time. So the earliest anomalies are chosen among this
 /// many.
-const MAX_CANDIDATES: usize = 1000;
+pub(crate) const MAX_CANDIDATES: usize = 1000;
 
 /// Maximum number of operations that one anomaly cites.
 const MAX_CITED: usize = 100;

@@ -7,7 +7,7 @@ use thiserror::Error;
 
 use crate::anomalies::culprit;
 use crate::consistency::Data;
-use crate::formats::{Format, Preview, Recording};
+use crate::formats::{Format, Preview, Recording, has_transfer_ids};
 use crate::isolation::Level;
 use crate::key_by_key::check_each_key;
 use crate::registry::{Setup, checkers, find};
@@ -60,8 +60,7 @@ fn names() -> String {
 /// Checks a recording. If no checker is named and none fits, the verdict is unknown.
 pub fn check(recording: &Recording, question: &Question, budget: &Budget<'_>) -> Result<Verdict, CheckError> {
     let Recording { history, format, checker: suggested, .. } = recording;
-    let has_transfer_ids = history.pairs().any(|pair| pair.invoke.value.get("id").is_some());
-    let setup = Setup { format: *format, has_transfer_ids, ..Setup::RUN };
+    let setup = Setup { format: *format, has_transfer_ids: has_transfer_ids(history), ..Setup::RUN };
     match (checker(*suggested, question, setup), &recording.doubt) {
         (Err(CheckError::NoChecker), _) if history.pairs().next().is_none() => {
             Ok(Verdict::vacuous("none", "the history has no operation of a client"))
@@ -162,7 +161,7 @@ pub fn assumptions(format: Format, verdict: &Verdict, question: &Question) -> St
 
 /// Chooses the checker for [`check_stream`](crate::check_stream), from the options and the start of the file.
 pub fn checker_for(preview: Preview, question: &Question) -> Result<Box<dyn Checker>, CheckError> {
-    let setup = Setup { format: preview.format, has_transfer_ids: false, ..Setup::RUN };
+    let setup = Setup { format: preview.format, has_transfer_ids: preview.has_transfer_ids, ..Setup::RUN };
     checker(preview.checker, question, setup)
 }
 

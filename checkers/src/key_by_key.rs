@@ -4,23 +4,26 @@
 use std::collections::BTreeMap;
 
 use rashomon_core::history::Pair;
-use rashomon_core::{Cause, History, Op, Validity, Value, Verdict};
+use rashomon_core::{Cause, History, Op, Process, Validity, Value, Verdict};
+use rashomon_histories::memory::event_bytes;
 use rustc_hash::FxHashMap;
 
 use crate::anomalies::position;
 use crate::archive::Archive;
-use crate::recorder::{Recorder, RecorderStream};
+use crate::recorder::{Recorder, RecorderStream, map_bytes};
 use crate::sort::OrderBy;
 use crate::undecided::Undecided;
 use crate::{Budget, Checker, StreamingChecker};
 
-/// The number of events that are checked at a time.
-const BATCH: usize = 100_000;
+/// Complete keys are checked once their events take this much memory, or a quarter of the budget.
+const BATCH_BYTES: usize = 16 << 20;
 
 /// A checker for long histories whose keys are independent objects.
 ///
 /// It reads a history twice. The first pass counts the operations of each key. The second pass runs the inner
 /// checker on a key once all its operations are read. So only keys in concurrent use take memory.
+///
+/// Of the events of the nemesis, the inner checker gets only the [first and the last](fault_span).
 pub struct KeyByKey<'c>(pub &'c dyn Checker);
 
 impl Checker for KeyByKey<'_> {
@@ -33,7 +36,7 @@ impl Checker for KeyByKey<'_> {
     }
 
     fn streaming(&self) -> Option<Box<dyn StreamingChecker + '_>> {
-        let counts = Counts { checker: self.0, operations: FxHashMap::default() };
+        let counts = Counts { checker: self.0, operations: FxHashMap::default(), faults: Vec::new() };
         Some(Box::new(RecorderStream::new(Box::new(counts))))
     }
 }
@@ -42,11 +45,25 @@ struct Counts<'c> {
     checker: &'c dyn Checker,
     /// The number of operations on each key.
     operations: FxHashMap<Option<String>, u32>,
+    /// The first and the latest event of the nemesis.
+    faults: Vec<Op>,
+}
+
+/// The first and the last event of the nemesis. A checker of independent keys may ask when the faults began
+/// and ended, but needs no other event of the nemesis.
+pub fn fault_span(events: &[Op]) -> impl Iterator<Item = &Op> {
+    let mut faults = events.iter().filter(|op| op.process == Process::Nemesis);
+    [faults.next(), faults.next_back()].into_iter().flatten()
 }
 
 impl Recorder for Counts<'_> {
     fn name(&self) -> &'static str {
         self.checker.name()
+    }
+
+    fn fault(&mut self, event: &Op) {
+        self.faults.truncate(1);
+        self.faults.push(event.clone());
     }
 
     fn invoke(&mut self, invoke: &Op) -> usize {
@@ -62,22 +79,32 @@ impl Recorder for Counts<'_> {
     }
 
     fn bytes(&self) -> usize {
-        self.operations.len() * size_of::<(Option<String>, u32)>()
+        map_bytes::<(Option<String>, u32)>(self.operations.len())
     }
 
     fn check(self: Box<Self>, archive: &dyn Archive, budget: &Budget<'_>) -> Result<Verdict, Undecided> {
-        let Counts { checker, mut operations } = *self;
-        let mut parts = Parts::new(checker, budget);
+        let mut bytes = self.bytes();
+        let Counts { checker, mut operations, faults } = *self;
+        let mut parts = Parts { faults, ..Parts::new(checker, budget) };
         let mut open: FxHashMap<Option<String>, Vec<Op>> = FxHashMap::default();
         let read = archive.for_each(&mut |pair| {
             let key = &pair.invoke.key;
             let Some(left) = operations.get_mut(key).filter(|_| !parts.is_decided()) else { return };
             *left -= 1;
-            let events = [Some(pair.invoke), pair.completion].into_iter().flatten().cloned();
-            open.entry(key.clone()).or_default().extend(events);
-            if *left == 0 {
+            parts.operations += 1;
+            let events = open.entry(key.clone()).or_default();
+            for event in [Some(pair.invoke), pair.completion].into_iter().flatten().cloned() {
+                bytes += event_bytes(&event);
+                events.push(event);
+            }
+            if let Err(reason) = budget.check(parts.operations, bytes) {
+                parts.verdicts.push(reason.verdict(checker.name()));
+            } else if *left == 0 {
                 operations.remove(key);
-                parts.add(open.remove(key).unwrap_or_default());
+                let events = open.remove(key).unwrap_or_default();
+                let size = events.iter().map(event_bytes).sum();
+                bytes -= size;
+                parts.add(events, size);
             }
         });
         read.map_err(|error| format!("cannot read the history again: {error}"))?;
@@ -95,7 +122,6 @@ pub(crate) fn check_each_key(checker: &dyn Checker, history: &History, budget: &
         parts.complete.extend(events.flatten().cloned());
         parts.check();
     }
-    parts.verdicts.order_by(|verdict| verdict.valid != Validity::Invalid);
     Parts { keys: keys.len() as u64, operations: history.pairs().count() as u64, ..parts }.verdict()
 }
 
@@ -105,6 +131,10 @@ struct Parts<'c> {
     budget: &'c Budget<'c>,
     /// The events of keys that are complete and not checked yet.
     complete: Vec<Op>,
+    /// The memory of these events.
+    bytes: usize,
+    /// The events of the nemesis that each part gets.
+    faults: Vec<Op>,
     keys: u64,
     operations: u64,
     has_valid_part: bool,
@@ -115,7 +145,17 @@ struct Parts<'c> {
 impl<'c> Parts<'c> {
     fn new(checker: &'c dyn Checker, budget: &'c Budget<'c>) -> Parts<'c> {
         let (complete, verdicts) = (Vec::new(), Vec::new());
-        Parts { checker, budget, complete, keys: 0, operations: 0, has_valid_part: false, verdicts }
+        Parts {
+            checker,
+            budget,
+            complete,
+            bytes: 0,
+            faults: Vec::new(),
+            keys: 0,
+            operations: 0,
+            has_valid_part: false,
+            verdicts,
+        }
     }
 
     /// Whether the remaining keys can be skipped, because an earlier batch of keys cannot be checked.
@@ -125,7 +165,7 @@ impl<'c> Parts<'c> {
 
     /// Adds all events of a key. A checker that reports only its first anomaly needs no key that begins
     /// later.
-    fn add(&mut self, events: Vec<Op>) {
+    fn add(&mut self, events: Vec<Op>, bytes: usize) {
         self.keys += 1;
         let first = self.verdicts.iter().filter(|verdict| !counts_anomalies(verdict));
         let last = first.flat_map(|verdict| &verdict.anomalies).flat_map(|anomaly| &anomaly.events).max();
@@ -133,19 +173,21 @@ impl<'c> Parts<'c> {
             return;
         }
         self.complete.extend(events);
-        if self.complete.len() >= BATCH {
+        self.bytes += bytes;
+        if self.bytes >= BATCH_BYTES.min(self.budget.bytes / 4) {
             self.check();
         }
     }
 
     fn check(&mut self) {
         let mut events = std::mem::take(&mut self.complete);
+        let bytes = self.budget.bytes.saturating_sub(std::mem::take(&mut self.bytes));
+        events.extend_from_slice(&self.faults);
         events.order_by(|op| op.index);
         let verdict = match History::excerpt(events) {
-            Ok(history) => self.checker.check(&history, self.budget),
+            Ok(history) => self.checker.check(&history, &Budget { bytes, ..*self.budget }),
             Err(error) => Verdict::unknown(self.checker.name(), format!("a part is no history: {error}")),
         };
-        self.operations += verdict.stats.get("operations").and_then(Value::as_u64).unwrap_or(0);
         match (verdict.valid, self.verdicts.iter_mut().find(|first| first.valid == Validity::Invalid)) {
             (Validity::Valid, _) => self.has_valid_part = true,
             (Validity::Invalid, Some(first)) if counts_anomalies(first) => *first = merged(first, &verdict),
@@ -158,14 +200,14 @@ impl<'c> Parts<'c> {
         }
     }
 
-    /// Combines the verdicts of all batches: the first that is invalid or unknown, or else a valid one. A
-    /// batch that had too little to check is ignored, unless all batches are like that.
+    /// Combines the verdicts of all batches: an invalid one, or else the first that is unknown, or else a
+    /// valid one. A batch that had too little to check is ignored, unless all batches are like that.
     fn verdict(mut self) -> Verdict {
         if !self.complete.is_empty() && !self.is_decided() {
             self.check();
         }
         let Parts { checker, keys, operations, has_valid_part, mut verdicts, .. } = self;
-        verdicts.order_by(is_vacuous);
+        verdicts.order_by(|verdict| (verdict.valid != Validity::Invalid, is_vacuous(verdict)));
         match verdicts.into_iter().next() {
             Some(verdict) if !is_vacuous(&verdict) || !has_valid_part => verdict,
             _ => Verdict::valid(

@@ -1,13 +1,10 @@
 //! Checkers that keep what they need of each operation, so that a history need not fit into memory.
 
-use std::collections::BTreeMap;
-
 use rashomon_core::history::Pair;
-use rashomon_core::{History, HistoryError, Kind, Map, Op, Process, Value, Verdict};
+use rashomon_core::{History, HistoryError, Kind, Op, Process, Value, Verdict};
 use rustc_hash::FxHashMap;
 
-use crate::anomalies::{Anomalies, MAX_DESCRIBED, anomaly};
-use crate::archive::{Archive, Excerpt};
+use crate::archive::Archive;
 use crate::checker::{DoubleBuffer, as_dyn};
 use crate::sort::OrderBy;
 use crate::undecided::Undecided;
@@ -22,7 +19,7 @@ pub(crate) trait Recorder: Send {
     fn reserve(&mut self, _operations: usize, _bytes: usize) {}
 
     /// Handles an event of the nemesis.
-    fn fault(&mut self) {}
+    fn fault(&mut self, _event: &Op) {}
 
     /// Handles an invocation. Returns a number that is passed to `record` when the operation ends.
     fn invoke(&mut self, _invoke: &Op) -> usize {
@@ -61,7 +58,7 @@ pub(crate) fn record(
     let (mut open, mut step) = (FxHashMap::default(), 0_u64);
     for op in history.ops() {
         if op.process == Process::Nemesis {
-            recorder.fault();
+            recorder.fault(op);
         } else if op.kind == Kind::Invoke {
             open.insert(op.process, recorder.invoke(op));
         } else if let (Some(invoke), Some(number)) = (history.partner_of(op), open.remove(&op.process)) {
@@ -98,7 +95,7 @@ impl<'r> RecorderStream<'r> {
     /// Takes the next event. The error says why it cannot follow the events before it.
     fn take(&mut self, op: &mut Op) -> Result<(), String> {
         let Process::Client(process) = op.process else {
-            self.recorder.fault();
+            self.recorder.fault(op);
             return Ok(());
         };
         if op.index > MAX_INDEX {
@@ -200,75 +197,6 @@ impl EventBatch for Events {
     }
 }
 
-/// An anomaly that refers to its operations only by index. They are read again from the history for the
-/// verdict.
-#[derive(Debug)]
-pub(crate) struct Finding {
-    pub(crate) because: String,
-    /// The invocation indices of the operations that show the anomaly.
-    pub(crate) calls: Vec<u32>,
-    /// The affected key, used if the operations have none.
-    pub(crate) key: Option<String>,
-    pub(crate) details: Map<String, Value>,
-}
-
-/// The anomalies of a recorded history.
-#[derive(Debug, Default)]
-pub(crate) struct Findings {
-    /// How many anomalies of each name are described; `None` means [`MAX_DESCRIBED`].
-    limit: Option<usize>,
-    by_name: BTreeMap<&'static str, (usize, Vec<Finding>)>,
-}
-
-impl Findings {
-    /// Creates an empty collection that describes as many anomalies of each name as the budget asks for.
-    pub(crate) fn within(budget: &Budget<'_>) -> Findings {
-        Findings { limit: Some(budget.described), ..Findings::default() }
-    }
-
-    /// Counts an anomaly that these operations show, given by the indices of their invocations.
-    pub(crate) fn report(&mut self, name: &'static str, calls: &[u64], because: impl FnOnce() -> String) {
-        let calls = calls.iter().map(|call| *call as u32);
-        self.add(name, || Finding {
-            because: because(),
-            calls: calls.collect(),
-            key: None,
-            details: Map::new(),
-        });
-    }
-
-    /// Counts an anomaly. Calls `describe` unless the limit of descriptions for `name` is reached.
-    pub(crate) fn add(&mut self, name: &'static str, describe: impl FnOnce() -> Finding) {
-        let (count, described) = self.by_name.entry(name).or_default();
-        *count += 1;
-        if described.len() < self.limit.unwrap_or(MAX_DESCRIBED) {
-            described.push(describe());
-        }
-    }
-
-    pub(crate) fn is_empty(&self) -> bool {
-        self.by_name.is_empty()
-    }
-
-    /// Reads the operations of the findings again. The error says why that is impossible.
-    pub(crate) fn read_operations(self, archive: &dyn Archive) -> Result<Anomalies, String> {
-        let findings = self.by_name.values().flat_map(|(_, findings)| findings);
-        let excerpt = Excerpt::new(archive, findings.flat_map(|finding| finding.calls.iter().copied()))
-            .map_err(|error| format!("cannot read the operations of an anomaly again: {error}"))?;
-        let mut anomalies = Anomalies::describing(self.limit);
-        for (name, (count, findings)) in self.by_name {
-            let described = findings.into_iter().map(|Finding { because, calls, key, details }| {
-                let ops = calls.into_iter().map(|call| excerpt.pair(call)).collect();
-                let mut anomaly = anomaly(name, because, ops, details);
-                anomaly.key = anomaly.key.or(key);
-                anomaly
-            });
-            anomalies.set(name, count, described.collect());
-        }
-        Ok(anomalies)
-    }
-}
-
 /// The distinct keys of a history, numbered in the order in which they were first seen.
 #[derive(Debug, Default)]
 pub(crate) struct KeyTable {
@@ -297,7 +225,23 @@ impl KeyTable {
         }
     }
 
+    /// The number of the object that an operation acts on: 0 without a key, and otherwise one more than the
+    /// number of its key.
+    pub(crate) fn object_of(&mut self, invoke: &Op) -> u32 {
+        invoke.key.as_ref().map_or(0, |key| self.number(key) + 1)
+    }
+
     pub(crate) fn name(&self, number: u32) -> &str {
         &self.names[number as usize]
     }
+
+    /// The approximate memory in use, if the keys are short.
+    pub(crate) fn bytes(&self) -> usize {
+        map_bytes::<(String, u32, String)>(self.names.len())
+    }
+}
+
+/// The approximate memory of a map with this many entries of type `T`.
+pub(crate) fn map_bytes<T>(entries: usize) -> usize {
+    entries * size_of::<T>() * 2
 }

@@ -33,6 +33,11 @@ impl Undecided {
     }
 }
 
+/// The verdict on a history that does not fit into the memory budget.
+pub fn out_of_memory(checker: &str) -> Verdict {
+    Undecided::out_of_memory().verdict(checker)
+}
+
 impl From<String> for Undecided {
     fn from(text: String) -> Undecided {
         Undecided { cause: None, text }

@@ -4,7 +4,10 @@ use std::collections::BTreeMap;
 use std::num::NonZeroU32;
 
 use rashomon_core::Value;
+use rashomon_histories::memory::heap_bytes;
 use rustc_hash::FxHashMap;
+
+use crate::recorder::map_bytes;
 
 /// The number of an interned value. Equal numbers from the same [`ValueTable`] mean equal values.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -25,6 +28,8 @@ pub struct ValueTable {
     outside_table: FxHashMap<i64, ValueId>,
     /// The numbers of the other values, by their JSON text.
     by_text: BTreeMap<String, ValueId>,
+    /// The memory of these texts and of the contents of their values.
+    other_bytes: usize,
 }
 
 /// Size limit of the table: this many entries per value, plus `TABLE_ENTRIES_MIN`.
@@ -82,6 +87,8 @@ impl ValueTable {
         if id == next {
             self.list.push(integer.unwrap_or_default());
             if integer.is_none() {
+                // Its text is hardly ever larger than the value.
+                self.other_bytes += map_bytes::<(String, ValueId)>(1) + heap_bytes(value) * 2;
                 self.non_integers.insert(id, value.clone());
             }
         }
@@ -104,6 +111,7 @@ impl ValueTable {
             + self.table.len() * size_of::<u32>()
             + self.outside_table.capacity() * 16
             + self.non_integers.capacity() * (size_of::<(ValueId, Value)>() + 1)
+            + self.other_bytes
     }
 
     /// The number of an integer, or `next` if it is new.

@@ -3,6 +3,7 @@
 //! - [`formats`] reads and writes the files of several tools.
 //! - [`stream`] has the interfaces for a history that is read event by event, since it may be larger than
 //!   memory, and [`archive`] for reading a few of its operations again.
+//! - [`memory`] estimates the memory of events.
 //! - [`scan`] is the fast parser for one event.
 //! - [`generate`] generates histories of any length, and [`notation`] parses those written by hand.
 //!
@@ -12,6 +13,7 @@
 mod named;
 
 pub mod archive;
+pub mod memory;
 pub mod scan;
 pub mod stream;
 

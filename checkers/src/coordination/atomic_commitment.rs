@@ -88,11 +88,11 @@ impl Decide for AtomicCommitment {
 /// One line for each bank that could never be read after the last event of the nemesis, with the transfers
 /// that may be the cause.
 fn blocked(history: &History) -> Vec<String> {
-    let Some(healed) = history.ops().iter().rposition(|op| op.process == Process::Nemesis) else {
+    let Some(healed) = history.ops().iter().rfind(|op| op.process == Process::Nemesis) else {
         return Vec::new();
     };
     let mut is_read: BTreeMap<Option<&str>, bool> = BTreeMap::new();
-    for pair in history.pairs().filter(|pair| pair.invoke.index > healed as u64 && pair.invoke.f == "read") {
+    for pair in history.pairs().filter(|pair| pair.invoke.index > healed.index && pair.invoke.f == "read") {
         *is_read.entry(pair.invoke.key.as_deref()).or_default() |= pair.outcome() == Kind::Ok;
     }
     let blocked = is_read.into_iter().filter(|(_, is_read)| !is_read).map(|(key, _)| {

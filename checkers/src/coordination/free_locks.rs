@@ -12,7 +12,8 @@ use rashomon_core::rpc::ErrorCode;
 use rashomon_core::{History, Kind, Op, Verdict};
 
 use crate::archive::Archive;
-use crate::recorder::{self, Findings, Recorder, RecorderStream};
+use crate::findings::Findings;
+use crate::recorder::{self, Recorder, RecorderStream};
 use crate::undecided::Undecided;
 use crate::{Budget, Checker, StreamingChecker};
 
@@ -82,7 +83,7 @@ impl Recorder for Locks {
         NAME
     }
 
-    fn fault(&mut self) {
+    fn fault(&mut self, _event: &Op) {
         self.has_fault = true;
     }
 

@@ -4,7 +4,7 @@ use rashomon_core::Op;
 use rashomon_core::history::Pair;
 
 use crate::anomalies::completed;
-use crate::recorder::Findings;
+use crate::findings::Findings;
 
 /// The indices of the two events of an operation.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -79,7 +79,7 @@ const fn model(
     aliases: &'static [&'static str],
     build: fn(&Setup<'_>) -> Box<dyn Checker>,
 ) -> CheckerEntry {
-    CheckerEntry { aliases, has_search: true, is_by_key: true, ..CheckerEntry::new(name, build) }
+    CheckerEntry { aliases, has_search: true, ..CheckerEntry::new(name, build).by_key() }
 }
 
 const LOST_ELEMENT: &[&str] = &["lost-element"];
@@ -136,38 +136,43 @@ pub(super) static CHECKERS: &[CheckerEntry] = &[
     // Sets, queues and counters.
     CheckerEntry {
         aliases: &["set-full"],
-        is_by_key: true,
         ..CheckerEntry::new("set", |_| Box::new(Set::default()))
+            .by_key()
             .of("set")
             .on(Data::Sets)
             .provisional(LOST_ELEMENT)
     },
     CheckerEntry::new("g-set", |_| Box::new(EventualSet::grow_only()))
+        .by_key()
         .provisional(UNSETTLED_SET)
         .of("set")
         .on(Data::Sets),
-    CheckerEntry::new("broadcast", |_| Box::new(EventualSet::broadcast())).provisional(UNSETTLED_SET),
-    CheckerEntry {
-        is_by_key: true,
-        ..CheckerEntry::new("or-set", |_| Box::new(EventualSet::observed_remove()))
-            .provisional(UNSETTLED_SET)
-            .of("set")
-            .on(Data::Sets)
-    },
-    CheckerEntry::new("unordered-queue", |_| Box::new(UnorderedQueue)).of("queue"),
+    CheckerEntry::new("broadcast", |_| Box::new(EventualSet::broadcast()))
+        .by_key()
+        .provisional(UNSETTLED_SET),
+    CheckerEntry::new("or-set", |_| Box::new(EventualSet::observed_remove()))
+        .provisional(UNSETTLED_SET)
+        .of("set")
+        .on(Data::Sets)
+        .by_key(),
+    CheckerEntry::new("unordered-queue", |_| Box::new(UnorderedQueue)).by_key().of("queue"),
     CheckerEntry::new("total-queue", |_| Box::new(TotalQueue::default()))
+        .by_key()
         .provisional(LOST_ELEMENT)
         .of("queue")
         .on(Data::Queues),
     CheckerEntry::new("ack-queue", |_| Box::new(TotalQueue::with_acks()))
+        .by_key()
         .provisional(LOST_ELEMENT)
         .of("queue")
         .on(Data::Queues),
-    CheckerEntry::new("counter", |_| Box::new(counters::Counter)).of("counter"),
+    CheckerEntry::new("counter", |_| Box::new(counters::Counter)).by_key().of("counter"),
     CheckerEntry::new("g-counter", |_| Box::new(EventualCounter::grow_only()))
+        .by_key()
         .provisional(UNSETTLED_COUNTER)
         .of("counter"),
     CheckerEntry::new("pn-counter", |_| Box::new(EventualCounter::positive_negative()))
+        .by_key()
         .provisional(UNSETTLED_COUNTER)
         .of("counter"),
     CheckerEntry::new("unique-ids", |_| Box::new(UniqueIds)),
@@ -178,19 +183,13 @@ pub(super) static CHECKERS: &[CheckerEntry] = &[
     CheckerEntry::new("write-once", |_| Box::new(WriteOnce)).provisional(&["lost-write"]).on(Data::Registers),
     CheckerEntry::new("echo", |_| Box::new(Echo)),
     // Agreement.
-    CheckerEntry {
-        is_by_key: true,
-        ..CheckerEntry::new("consensus", |_| Box::new(Consensus)).provisional(&["never-learned"])
-    },
+    CheckerEntry::new("consensus", |_| Box::new(Consensus)).provisional(&["never-learned"]).by_key(),
     CheckerEntry::new("lookup-agreement", |_| Box::new(LookupAgreement)).provisional(&[
         "wrong-owner",
         "divergent-lookups",
         "unknown-owner",
     ]),
-    CheckerEntry {
-        is_by_key: true,
-        ..CheckerEntry::new("critical-sections", |_| Box::new(CriticalSections)).of("lock")
-    },
+    CheckerEntry::new("critical-sections", |_| Box::new(CriticalSections)).of("lock").by_key(),
     CheckerEntry::new("free-locks", |_| Box::new(FreeLocks)).provisional(&["stuck-lock"]).of("lock"),
     // Transactions.
     CheckerEntry {
@@ -209,15 +208,12 @@ pub(super) static CHECKERS: &[CheckerEntry] = &[
     },
     CheckerEntry {
         can_begin_with: |value| Balances::parse(value).is_ok(),
-        is_by_key: true,
-        ..CheckerEntry::new("bank", bank).of("bank")
+        ..CheckerEntry::new("bank", bank).by_key().of("bank")
     },
-    CheckerEntry {
-        is_by_key: true,
-        ..CheckerEntry::new("atomic-commitment", |_| Box::new(AtomicCommitment))
-            .provisional(&["lost-commit", "reversed-decision"])
-            .of("bank")
-    },
+    CheckerEntry::new("atomic-commitment", |_| Box::new(AtomicCommitment))
+        .provisional(&["lost-commit", "reversed-decision"])
+        .of("bank")
+        .by_key(),
     CheckerEntry::new("long-fork", |_| Box::new(LongFork)),
     CheckerEntry::new("causal-reverse", |_| Box::new(CausalReverse)),
     CheckerEntry::new("adya", |_| Box::new(Adya)),
@@ -226,6 +222,7 @@ pub(super) static CHECKERS: &[CheckerEntry] = &[
     CheckerEntry {
         accepts_stale_reads: true,
         ..session("session-guarantees", |setup| Box::new(SessionGuarantees::default().of(setup.register())))
+            .by_key()
             .on(Data::Registers)
     },
     session("read-your-writes", |setup| only(Guarantee::ReadYourWrites, setup)),
@@ -240,8 +237,8 @@ pub(super) static CHECKERS: &[CheckerEntry] = &[
     CheckerEntry::new("consumer-group", |_| Box::new(ConsumerGroup))
         .provisional(&["never-processed", "lost-write"]),
     CheckerEntry::new("watch", |_| Box::new(Watch)),
-    CheckerEntry::new("files", |_| Box::new(Files)).of("file"),
-    CheckerEntry::new("append-only", |_| Box::new(AppendOnly)).of("file"),
+    CheckerEntry::new("files", |_| Box::new(Files)).by_key().of("file"),
+    CheckerEntry::new("append-only", |_| Box::new(AppendOnly)).by_key().of("file"),
     CheckerEntry::new("znodes", |_| Box::new(Znodes)),
     CheckerEntry::new("election", |_| Box::new(Election)),
     // Jobs.

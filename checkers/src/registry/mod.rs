@@ -148,6 +148,11 @@ impl CheckerEntry {
         }
     }
 
+    /// Marks a checker of independent keys.
+    const fn by_key(self) -> CheckerEntry {
+        CheckerEntry { is_by_key: true, ..self }
+    }
+
     /// The checker for histories that our own workloads record. `isolation` defaults to the strongest level.
     pub fn checker(&self, isolation: Option<Level>) -> Box<dyn Checker> {
         (self.build)(&Setup { name: self.name, isolation, ..Setup::RUN })

@@ -33,7 +33,7 @@ fn streamed(format: Format, text: &str) -> Result<Verdict, String> {
 
 fn check_by(format: Format, text: &str, budget: &Budget<'_>) -> Result<Verdict, HistoryError> {
     let model = if text.contains("append") { "list-append" } else { "rw-register" };
-    let beginning = Preview { format, checker: Some(model) };
+    let beginning = Preview::new(format, Some(model));
     let checker = checker_for(beginning, &Question::default()).unwrap();
     let streamed = check_stream(&text.as_bytes(), format, checker.as_ref(), budget)?;
     Ok(streamed.expect("transactions can be streamed").verdict)
@@ -272,7 +272,7 @@ proptest! {
         let cut = cut.min(text.len());
         let broken = [&text[..cut], &bytes, &text[cut..]].concat();
         for name in ["list-append", "rw-register", "cas-register"] {
-            let checker = checker_for(Preview { format: *format, checker: Some(name) }, &Question::default());
+            let checker = checker_for(Preview::new(*format, Some(name)), &Question::default());
             let _ = check_stream(&broken.as_slice(), *format, checker.unwrap().as_ref(), &Budget::unlimited());
         }
     }

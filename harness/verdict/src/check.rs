@@ -10,9 +10,9 @@ use std::path::PathBuf;
 use std::time::{Duration, Instant};
 
 use rashomon_checkers::durability::Durability;
-use rashomon_checkers::formats::{Format, HistorySource};
+use rashomon_checkers::formats::{Format, HistorySource, Reading, read_within};
 use rashomon_checkers::registry::{ExternalChecker, find, is_builtin};
-use rashomon_checkers::{Budget, Checker, KeyByKey, check_stream};
+use rashomon_checkers::{Budget, Checker, KeyByKey, check_stream, excerpt, out_of_memory};
 use rashomon_core::figure::Figures;
 use rashomon_core::{Class, History, HistoryError, Validity, Verdict};
 use rashomon_results::{RunFolder, StoreError};
@@ -236,24 +236,20 @@ fn ask_file(
 ) -> Result<(Vec<Verdict>, History), HistoryError> {
     let end = Instant::now() + limits.time + Duration::from_secs(file.size / BYTES_PER_SECOND);
     let expired = || Instant::now() >= end;
-    let mut excerpt = History::default();
-    let mut stream = |checker: &dyn Checker, budget: Budget<'_>| {
+    let mut shown = History::default();
+    let mut stream = |checker: &dyn Checker, budget: Budget<'_>| -> Result<Verdict, HistoryError> {
         let budget = budget.with_workers(&Threads);
-        match catch_unwind(AssertUnwindSafe(|| check_stream(file, Format::Jsonl, checker, &budget))) {
-            Ok(Ok(Some(result))) => {
-                if excerpt.ops().is_empty() {
-                    excerpt = result.excerpt;
-                }
-                Ok(result.verdict)
-            }
-            Ok(Ok(None)) => {
-                let reason =
-                    format!("{} MB are too long for a checker that needs all in memory", file.size >> 20);
-                Ok(Verdict::unknown(checker.name(), reason))
-            }
-            Ok(Err(error)) => Err(error),
-            Err(panic) => Ok(failed(checker.name(), panic.as_ref())),
+        let (verdict, excerpt) =
+            match catch_unwind(AssertUnwindSafe(|| check_stream(file, Format::Jsonl, checker, &budget))) {
+                Ok(Ok(Some(result))) => (result.verdict, result.excerpt),
+                Ok(Ok(None)) => ask_whole_file(checker, file, &budget)?,
+                Ok(Err(error)) => return Err(error),
+                Err(panic) => return Ok(failed(checker.name(), panic.as_ref())),
+            };
+        if shown.ops().is_empty() {
+            shown = excerpt;
         }
+        Ok(verdict)
     };
     let mut verdicts = Vec::new();
     for name in &facts.rules.checkers {
@@ -267,7 +263,23 @@ fn ask_file(
     if let Some(checker) = durability {
         verdicts.push(stream(checker, Budget::new(limits.bytes, &|| false))?);
     }
-    Ok((verdicts, excerpt))
+    Ok((verdicts, shown))
+}
+
+/// Runs a checker that needs all of a history in memory, such as one that a user has written. Returns its
+/// verdict, and the operations around the first anomalies.
+fn ask_whole_file(
+    checker: &dyn Checker,
+    file: &HistoryFile,
+    budget: &Budget<'_>,
+) -> Result<(Verdict, History), HistoryError> {
+    let source = file.open().map_err(|source| HistoryError::Io { line: 1, source })?;
+    let Reading::Whole(recording, bytes) = read_within(source, Some(Format::Jsonl), budget.bytes)? else {
+        return Ok((out_of_memory(checker.name()), History::default()));
+    };
+    let verdict = ask_one(checker, &recording.history, &Budget { bytes, ..*budget });
+    let shown = excerpt(&verdict, &recording.history)?;
+    Ok((verdict, shown))
 }
 
 /// The history of a run on disk.

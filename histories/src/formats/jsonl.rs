@@ -15,6 +15,7 @@ use super::jepsen::time_of;
 use super::recording::Recording;
 use super::source::read_text;
 use super::unknown_fields::{Candidates, CandidatesByIndex, FieldCounts, doubt};
+use crate::memory::{Allowance, event_bytes};
 use crate::scan::{self, Notation};
 
 /// The fields of an [`Op`].
@@ -48,22 +49,29 @@ pub fn origin(start: &str) -> Result<Origin, HistoryError> {
 }
 
 /// Reads a history. `start` is the beginning of the text in `source`.
-pub(super) fn read(source: &mut dyn BufRead, start: &str) -> Result<Recording, HistoryError> {
+pub(super) fn read(
+    source: &mut dyn BufRead,
+    start: &str,
+    allowance: &Allowance,
+) -> Result<Recording, HistoryError> {
     let (mut numbers, mut counts) = (LongNumbers::default(), FieldCounts::default());
     let mut candidates = CandidatesByIndex::new();
     let mut parse = |line: &[u8]| {
         let mut op = Op::blank();
         if scan::op(line, Notation::Json, &mut op) == Some((true, true)) {
-            return numbers.add_strings(&op.value).map(|()| op);
+            numbers.add_strings(&op.value)?;
+        } else {
+            let unknown;
+            (op, unknown) = parse_event(line, &mut numbers, &mut counts)?;
+            candidates.extend(unknown.map(|unknown| (op.index, unknown)));
         }
-        let (op, unknown) = parse_event(line, &mut numbers, &mut counts)?;
-        candidates.extend(unknown.map(|unknown| (op.index, unknown)));
-        Ok(op)
+        allowance.spend(event_bytes(&op)).map(|()| op)
     };
     let history = if header(start).is_none() || start.trim_start().lines().next().is_some_and(is_header) {
         History::read_with(source, &mut parse)?
     } else {
-        History::read_with(&mut in_lines(&read_text(source)?)?.as_bytes(), &mut parse)?
+        let lines = in_lines(&read_text(allowance.charge(source, 1))?)?;
+        History::read_with(&mut lines.as_bytes(), &mut parse)?
     };
     let notes = history.torn().then(|| TORN.to_owned()).into_iter().collect();
     let recording = Recording::new(history, Format::Jsonl, notes, counts.left_out().into_iter().collect());

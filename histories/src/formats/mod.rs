@@ -44,7 +44,10 @@ pub use events::EventCounts;
 pub use format::Format;
 pub use jepsen::TestOptions;
 pub use jsonl::origin;
-pub use recording::{Preview, Recording, Start, TimeOrderError, preview, read, read_cobra, read_from};
+pub use recording::{
+    Preview, Reading, Recording, Start, TimeOrderError, cobra_fits, has_transfer_ids, preview, read,
+    read_cobra, read_from, read_within,
+};
 pub use source::HistorySource;
 pub use unsupported::Unsupported;
 pub use write::{EventFormat, EventWriter, convert, write_edn};

@@ -12,6 +12,7 @@ use super::format::{Format, counted};
 use super::source::{CrToLf, has_cr_line_ends, read_text};
 use super::verbs::observes;
 use super::{dbcop, jepsen, jsonl, plume, sessions};
+use crate::memory::Allowance;
 
 /// How much of a file is read to detect its format.
 const START_SIZE: u64 = 64 << 10;
@@ -105,31 +106,81 @@ impl Recording {
     }
 }
 
+/// The memory that a byte of a file with sessions takes. Such a file has nothing but small transactions.
+const SESSION_BYTES: usize = 25;
+
+/// The result of reading a history with limited memory.
+#[derive(Debug)]
+pub enum Reading {
+    /// The history, and the bytes that are left.
+    Whole(Box<Recording>, usize),
+    /// A history in this format needs more memory.
+    TooLarge(Format),
+}
+
+impl Reading {
+    /// The history of a reading whose limit was `usize::MAX`.
+    pub fn unlimited(self) -> Recording {
+        match self {
+            Reading::Whole(recording, _) => *recording,
+            Reading::TooLarge(_) => unreachable!("no history exceeds the address space"),
+        }
+    }
+}
+
 /// Reads a history from a stream, in the given format or in the one that its start suggests.
-pub fn read_from(mut source: impl BufRead, format: Option<Format>) -> Result<Recording, HistoryError> {
+pub fn read_from(source: impl BufRead, format: Option<Format>) -> Result<Recording, HistoryError> {
+    read_within(source, format, usize::MAX).map(Reading::unlimited)
+}
+
+/// Like [`read_from`], but gives up once the history takes more than about so many `bytes` of memory.
+pub fn read_within(
+    mut source: impl BufRead,
+    format: Option<Format>,
+    bytes: usize,
+) -> Result<Reading, HistoryError> {
     let mut start = Vec::new();
     let io = |source| HistoryError::Io { line: 1, source };
     source.by_ref().take(START_SIZE).read_to_end(&mut start).map_err(io)?;
     let format = format.map_or_else(|| Format::of_start(&start), Ok)?;
-    let source: &mut dyn BufRead = &mut start.as_slice().chain(source);
-    let plain = |history| Recording::new(history, format, Vec::new(), Vec::new());
-    match format {
-        Format::Jsonl => jsonl::read(&mut decoded(source, &start), &text::prefix(&start).replace('\r', "\n")),
+    let allowance = Allowance::new(bytes);
+    let recording = read_as(&mut start.as_slice().chain(source), &start, format, &allowance);
+    let Some(left) = allowance.left() else { return Ok(Reading::TooLarge(format)) };
+    Ok(Reading::Whole(Box::new(recording?), left))
+}
+
+/// Reads a source that begins with `start`.
+fn read_as(
+    source: &mut dyn BufRead,
+    start: &[u8],
+    format: Format,
+    allowance: &Allowance,
+) -> Result<Recording, HistoryError> {
+    let source = match format {
+        Format::Jsonl => {
+            return jsonl::read(
+                &mut decoded(source, start),
+                &text::prefix(start).replace('\r', "\n"),
+                allowance,
+            );
+        }
         Format::JepsenEdn
         | Format::JepsenJson
         | Format::JepsenText
         | Format::JepsenLog
         | Format::PorcupineEtcd
-        | Format::PorcupineKv => jepsen::read(decoded(source, &start), format),
-        Format::Plume => sessions::history(&plume::read(decoded(source, &start))?).map(plain),
-        Format::Dbcop if dbcop::is_binary(&start) => {
-            sessions::history(&dbcop::read_binary(&read_bytes(source)?)?).map(plain)
+        | Format::PorcupineKv => return jepsen::read(decoded(source, start), format, allowance),
+        Format::Plume | Format::Dbcop | Format::Cobra => {
+            &mut BufReader::new(allowance.charge(source, SESSION_BYTES))
         }
-        Format::Dbcop => {
-            sessions::history(&dbcop::read_json(&read_text(decoded(source, &start))?)?).map(plain)
-        }
-        Format::Cobra => read_cobra(&[CobraLog { name: "the log", bytes: &read_bytes(source)? }]),
-    }
+    };
+    let sessions = match format {
+        Format::Cobra => return read_cobra(&[CobraLog { name: "the log", bytes: &read_bytes(source)? }]),
+        Format::Plume => plume::read(decoded(source, start))?,
+        _ if dbcop::is_binary(start) => dbcop::read_binary(&read_bytes(source)?)?,
+        _ => dbcop::read_json(&read_text(decoded(source, start))?)?,
+    };
+    Ok(Recording::new(sessions::history(&sessions)?, format, Vec::new(), Vec::new()))
 }
 
 /// Reads a history in this format.
@@ -153,6 +204,11 @@ fn read_bytes(source: &mut dyn BufRead) -> Result<Vec<u8>, HistoryError> {
     Ok(bytes)
 }
 
+/// Whether logs of Cobra with this total `size` fit into so many `bytes` of memory.
+pub fn cobra_fits(size: u64, bytes: usize) -> bool {
+    size <= (bytes / SESSION_BYTES) as u64
+}
+
 /// Reads a history from Cobra's logs, one for each session.
 ///
 /// Errors name the log, the byte at which a record begins, and the reason.
@@ -169,6 +225,20 @@ pub struct Preview {
     pub format: Format,
     /// The checker that fits its first operations.
     pub checker: Option<&'static str>,
+    /// Whether these have [ids](has_transfer_ids).
+    pub has_transfer_ids: bool,
+}
+
+impl Preview {
+    /// The preview of a file whose first operations have no ids.
+    pub fn new(format: Format, checker: Option<&'static str>) -> Preview {
+        Preview { format, checker, has_transfer_ids: false }
+    }
+}
+
+/// Whether operations have an `id`, as the transfers of Rashomon's own bank do.
+pub fn has_transfer_ids(history: &History) -> bool {
+    history.pairs().any(|pair| pair.invoke.value.get("id").is_some())
 }
 
 /// Whether a file can be checked while it is read, as far as its start shows.
@@ -201,7 +271,11 @@ pub fn preview(format: Format, start: &str, is_checker_known: bool) -> Start {
         has_result && recording.checker.is_some()
     };
     if is_settled {
-        Start::Streamable(Preview { format, checker: recording.checker })
+        Start::Streamable(Preview {
+            format,
+            checker: recording.checker,
+            has_transfer_ids: has_transfer_ids(&recording.history),
+        })
     } else {
         Start::TooShort
     }

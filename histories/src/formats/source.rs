@@ -56,7 +56,7 @@ impl<R: Read> Read for CrToLf<R> {
 }
 
 /// Reads all of a text.
-pub(super) fn read_text(mut source: impl BufRead) -> Result<String, HistoryError> {
+pub(super) fn read_text(mut source: impl Read) -> Result<String, HistoryError> {
     let mut text = String::new();
     match source.read_to_string(&mut text) {
         Ok(_) => Ok(text),

@@ -4,20 +4,18 @@
 //! checks every read against the least and the greatest sum that is possible at that time.
 //! [`EventualCounter`] checks final reads against all possible sums.
 
+mod operations;
 mod sums;
 
 use rashomon_core::history::Pair;
-use rashomon_core::{History, Kind, Phase, Verdict};
-use serde_json::json;
+use rashomon_core::{History, Verdict};
 
-use crate::Budget;
-use crate::anomalies::{Anomalies, Decide, anomaly, by_key, completed, wrong};
-use crate::describe::{node, returned};
+use crate::archive::Archive;
+use crate::findings::{Finding, Findings};
+use crate::recorder::{self, Recorder, RecorderStream};
 use crate::undecided::Undecided;
-use sums::Sums;
-
-/// Maximum number of adds in the evidence for a wrong read.
-const CITED_ADDS: usize = 4;
+use crate::{Budget, Checker, StreamingChecker};
+use operations::{Bounds, Counters, Operations, Read};
 
 /// Checks a counter that begins at 0, as Jepsen's `counter` does.
 ///
@@ -38,28 +36,17 @@ const CITED_ADDS: usize = 4;
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Counter;
 
-impl Decide for Counter {
+impl Checker for Counter {
     fn name(&self) -> &'static str {
         "counter"
     }
 
-    fn decide(&self, history: &History, budget: &Budget<'_>) -> Result<Verdict, Undecided> {
-        let mut anomalies = Anomalies::within(budget);
-        let (mut reads, mut adds) = (0, 0);
-        for counter in by_key(history, budget, Operations::add)? {
-            reads += counter.reads.len();
-            adds += counter.adds.len();
-            for ((read, value), bounds) in counter.reads.iter().zip(counter.bounds(true)) {
-                bounds.check(*read, *value, &counter, &mut anomalies);
-            }
-        }
-        let facts = format!("{reads} reads, {adds} adds that may have happened");
-        let tested = match reads {
-            0 => Err("no read succeeded"),
-            _ => Ok(": each read lies within its bounds"),
-        };
-        let order = ["below-bounds", "above-bounds"];
-        Ok(anomalies.conclude(self.name(), &order, &facts, tested, &[("reads", reads), ("adds", adds)]))
+    fn check(&self, history: &History, budget: &Budget<'_>) -> Verdict {
+        recorder::check(Box::new(Recording::new(None)), history, budget)
+    }
+
+    fn streaming(&self) -> Option<Box<dyn StreamingChecker + '_>> {
+        Some(Box::new(RecorderStream::new(Box::new(Recording::new(None)))))
     }
 }
 
@@ -95,48 +82,82 @@ impl EventualCounter {
     }
 }
 
-impl Decide for EventualCounter {
+impl Checker for EventualCounter {
     fn name(&self) -> &'static str {
         if self.only_grows { "g-counter" } else { "pn-counter" }
     }
 
-    fn decide(&self, history: &History, budget: &Budget<'_>) -> Result<Verdict, Undecided> {
-        let mut anomalies = Anomalies::within(budget);
-        let (mut reads, mut final_reads, mut adds) = (0, 0, 0);
-        for (counter, step) in by_key(history, budget, Operations::add)?.into_iter().zip(0..) {
-            budget.check(step, 0)?;
-            let is_refused = |(_, number): &&(Pair<'_>, i64)| self.only_grows && *number < 0;
-            if let Some((add, number)) = counter.adds.iter().find(is_refused) {
-                return Err(wrong(add, format!("{number} is added to a counter that only grows")).into());
+    fn check(&self, history: &History, budget: &Budget<'_>) -> Verdict {
+        recorder::check(Box::new(Recording::new(Some(*self))), history, budget)
+    }
+
+    fn streaming(&self) -> Option<Box<dyn StreamingChecker + '_>> {
+        Some(Box::new(RecorderStream::new(Box::new(Recording::new(Some(*self))))))
+    }
+}
+
+struct Recording {
+    /// `None` for a [`Counter`].
+    eventual: Option<EventualCounter>,
+    counters: Counters,
+}
+
+impl Recording {
+    fn new(eventual: Option<EventualCounter>) -> Recording {
+        Recording { eventual, counters: Counters::default() }
+    }
+
+    fn check_consistent(&self, archive: &dyn Archive, budget: &Budget<'_>) -> Result<Verdict, Undecided> {
+        let mut findings = Findings::within(budget);
+        let (mut reads, mut adds) = (0, 0);
+        for counter in self.counters.each() {
+            reads += counter.reads.len();
+            adds += counter.adds.len();
+            for (read, bounds) in counter.bounds(true) {
+                self.check_bounds(read, bounds, counter, &mut findings);
             }
+        }
+        let facts = format!("{reads} reads, {adds} adds that may have happened");
+        let tested = match reads {
+            0 => Err("no read succeeded"),
+            _ => Ok(": each read lies within its bounds"),
+        };
+        let (order, counts) = (["below-bounds", "above-bounds"], [("reads", reads), ("adds", adds)]);
+        Ok(findings.read_operations(archive)?.conclude(self.name(), &order, &facts, tested, &counts))
+    }
+
+    fn check_eventual(&self, archive: &dyn Archive, budget: &Budget<'_>) -> Result<Verdict, Undecided> {
+        let mut findings = Findings::within(budget);
+        let (mut reads, mut final_reads, mut adds) = (0, 0, 0);
+        let returned = |read: Read| {
+            let (from, value, op) = (self.counters.source(read), read.value, read.op.index());
+            format!("{from} returned {value} at the end (op {op})")
+        };
+        for (counter, step) in self.counters.each().zip(0..) {
+            budget.check(step, 0)?;
             adds += counter.adds.len();
             reads += counter.reads.len();
-            let is_final = |read: &Pair<'_>| read.invoke.phase() == Phase::Final;
-            let has_final = counter.reads.iter().any(|(read, _)| is_final(read));
+            let has_final = counter.reads.iter().any(|read| read.is_final);
             let sums = if has_final { Some(counter.sums(budget)?) } else { None };
-            let quiet_from = counter.adds.iter().map(|(add, _)| completed(add)).max().unwrap_or(0);
-            let returned = |read: &Pair<'_>, value: i64| {
-                let from = node(read).unwrap_or("a read");
-                format!("{from} returned {value} at the end (op {})", read.invoke.index)
-            };
-            let mut agreed: Option<(Pair<'_>, i64)> = None;
-            for ((read, value), bounds) in counter.reads.iter().zip(counter.bounds(false)) {
-                let Some(sums) = sums.as_ref().filter(|_| is_final(read)) else {
-                    bounds.check(*read, *value, &counter, &mut anomalies);
+            let quiet_from = counter.adds.iter().map(|(add, _)| add.completed()).max().unwrap_or(0);
+            let mut agreed: Option<Read> = None;
+            for (read, bounds) in counter.bounds(false) {
+                let Some(sums) = sums.as_ref().filter(|_| read.is_final) else {
+                    self.check_bounds(read, bounds, counter, &mut findings);
                     continue;
                 };
                 final_reads += 1;
-                if !sums.contains(*value) {
-                    anomalies.add("wrong-sum", || {
-                        let because = format!("{}, but the adds make {sums}", returned(read, *value));
-                        let details = [("sums".to_owned(), json!(sums.to_string()))];
-                        anomaly("wrong-sum", because, counter.leading_to(*read), details)
+                if !sums.contains(read.value) {
+                    findings.add("wrong-sum", || {
+                        let because = format!("{}, but the adds make {sums}", returned(read));
+                        Finding::new(counter.leading_to(read.op), because)
+                            .with_detail("sums", sums.to_string())
                     });
-                } else if read.invoke.index >= quiet_from {
-                    let (first, sum) = *agreed.get_or_insert((*read, *value));
-                    if sum != *value {
-                        let because = || format!("{}, but {}", returned(&first, sum), returned(read, *value));
-                        anomalies.report("divergent-reads", [first, *read], because);
+                } else if read.op.index() >= quiet_from {
+                    let first = *agreed.get_or_insert(read);
+                    if first.value != read.value {
+                        let because = || format!("{}, but {}", returned(first), returned(read));
+                        findings.cite("divergent-reads", [first.op, read.op], because);
                     }
                 }
             }
@@ -148,139 +169,48 @@ impl Decide for EventualCounter {
             _ => Ok(": each of these returned a sum of the adds"),
         };
         let counts = [("reads", reads), ("final_reads", final_reads), ("adds", adds)];
-        Ok(anomalies.conclude(self.name(), &order, &facts, tested, &counts))
+        Ok(findings.read_operations(archive)?.conclude(self.name(), &order, &facts, tested, &counts))
     }
-}
 
-/// The least and the greatest sum that a read may return.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-struct Bounds {
-    least: i128,
-    greatest: i128,
-}
-
-impl Bounds {
-    /// Reports a result outside of the bounds.
-    fn check<'h>(self, read: Pair<'h>, value: i64, counter: &Operations<'h>, anomalies: &mut Anomalies) {
-        let Bounds { least, greatest } = self;
-        let name = match i128::from(value) {
+    /// Reports a result outside of its bounds.
+    fn check_bounds(&self, read: Read, bounds: Bounds, counter: &Operations, findings: &mut Findings) {
+        let Bounds { least, greatest } = bounds;
+        let name = match i128::from(read.value) {
             value if value < least => "below-bounds",
             value if value > greatest => "above-bounds",
             _ => return,
         };
-        anomalies.add(name, || {
-            let from = node(&read).unwrap_or("a read");
-            let index = read.invoke.index;
+        findings.add(name, || {
+            let (from, value, index) = (self.counters.source(read), read.value, read.op.index());
             let because = format!(
                 "{from} returned {value} (op {index}), but the adds make at least {least} and at most {greatest}"
             );
             // Use strings, since a sum may exceed the range of JSON numbers.
-            let details = [("least", least), ("greatest", greatest)];
-            let details = details.map(|(name, sum)| (name.to_owned(), json!(sum.to_string())));
-            anomaly(name, because, counter.leading_to(read), details)
+            Finding::new(counter.leading_to(read.op), because)
+                .with_detail("least", least.to_string())
+                .with_detail("greatest", greatest.to_string())
         });
     }
 }
 
-/// The operations on one counter.
-#[derive(Debug, Default)]
-struct Operations<'h> {
-    /// The adds that may have happened, in the order in which they began.
-    adds: Vec<(Pair<'h>, i64)>,
-    /// The successful reads with their results.
-    reads: Vec<(Pair<'h>, i64)>,
-}
+impl Recorder for Recording {
+    fn name(&self) -> &'static str {
+        self.eventual.map_or_else(|| Counter.name(), |eventual| eventual.name())
+    }
 
-impl<'h> Operations<'h> {
-    /// Adds an operation. Returns its size in bytes, or an error if it is malformed.
-    fn add(&mut self, pair: Pair<'h>) -> Result<usize, String> {
-        match (pair.invoke.f.as_str(), returned(&pair)) {
-            ("add", _) => {
-                let value = &pair.invoke.value;
-                let number = value.as_i64();
-                let number = number
-                    .ok_or_else(|| wrong(&pair, format!("an add takes a whole number, not {value}")))?;
-                if pair.outcome() != Kind::Fail {
-                    self.adds.push((pair, number));
-                }
-            }
-            ("read", None) => {}
-            ("read", Some(value)) => {
-                // A counter that does not exist yet counts as 0.
-                let value = if value.is_null() { Some(0) } else { value.as_i64() };
-                let value =
-                    value.ok_or_else(|| wrong(&pair, "a read of a counter returns a whole number"))?;
-                self.reads.push((pair, value));
-            }
-            (other, _) => return Err(wrong(&pair, format!("a counter has no operation `{other}`"))),
+    fn record(&mut self, _number: usize, pair: &Pair<'_>) -> Result<(), String> {
+        self.counters.add(pair, self.eventual.is_some_and(|eventual| eventual.only_grows))
+    }
+
+    fn bytes(&self) -> usize {
+        self.counters.bytes()
+    }
+
+    fn check(mut self: Box<Self>, archive: &dyn Archive, budget: &Budget<'_>) -> Result<Verdict, Undecided> {
+        self.counters.sort();
+        match self.eventual {
+            Some(_) => self.check_eventual(archive, budget),
+            None => self.check_consistent(archive, budget),
         }
-        Ok(size_of::<(Pair<'_>, i64)>() * 2)
-    }
-
-    /// The evidence for a wrong read: the read before it, the last adds, and the read itself.
-    fn leading_to(&self, read: Pair<'h>) -> Vec<Pair<'h>> {
-        let begun = |list: &[(Pair<'h>, i64)], end| list.partition_point(|(pair, _)| pair.invoke.index < end);
-        let earlier = self.reads[..begun(&self.reads, read.invoke.index)].iter();
-        let previous = earlier.rev().find(|(other, _)| completed(other) < read.invoke.index);
-        let adds = self.adds[..begun(&self.adds, completed(&read))].iter().rev().take(CITED_ADDS);
-        previous.into_iter().chain(adds).map(|(pair, _)| *pair).chain([read]).collect()
-    }
-
-    /// The sums that a final read may return.
-    fn sums(&self, budget: &Budget<'_>) -> Result<Sums, Undecided> {
-        let acknowledged = self.adds.iter().filter(|(add, _)| add.outcome() == Kind::Ok);
-        let mut sums = Sums::only(acknowledged.map(|(_, number)| i128::from(*number)).sum());
-        for (add, number) in self.adds.iter().filter(|(add, _)| add.outcome() != Kind::Ok) {
-            sums.add_optional(*number);
-            // Each add may double the number of intervals, so check the time after every add too.
-            budget.check(0, sums.bytes()).map_err(|reason| {
-                let index = add.invoke.index;
-                reason.map(|text| {
-                    format!("{text}: the adds without a known outcome up to op {index} make too many sums")
-                })
-            })?;
-        }
-        Ok(sums)
-    }
-
-    /// Computes the least and the greatest result that each read may return. If `consistent` is set, a read
-    /// must include all adds that were acknowledged before it began.
-    fn bounds(&self, consistent: bool) -> Vec<Bounds> {
-        // An add moves one bound when it begins, and the other bound when it is acknowledged.
-        let sum_before = |mut list: Vec<(u64, i64)>| {
-            list.sort_unstable();
-            let mut sum = 0_i128;
-            let sums: Vec<i128> = list
-                .iter()
-                .map(|(_, number)| {
-                    sum += i128::from(*number);
-                    sum
-                })
-                .collect();
-            move |end: u64| match list.partition_point(|(index, _)| *index < end) {
-                0 => 0,
-                count => sums[count - 1],
-            }
-        };
-        let begun = |sign: i64| {
-            let adds = self.adds.iter().filter(move |(_, number)| number.signum() == sign);
-            sum_before(adds.map(|(pair, number)| (pair.invoke.index, *number)).collect())
-        };
-        let ended = |sign: i64| {
-            let adds = self.adds.iter().filter(move |(pair, number)| {
-                consistent && number.signum() == sign && pair.outcome() == Kind::Ok
-            });
-            sum_before(adds.map(|(pair, number)| (completed(pair), *number)).collect())
-        };
-        let (positive_begun, negative_begun) = (begun(1), begun(-1));
-        let (positive_ended, negative_ended) = (ended(1), ended(-1));
-        let bounds = |(read, _): &(Pair<'h>, i64)| {
-            let (start, end) = (read.invoke.index, completed(read));
-            Bounds {
-                least: positive_ended(start) + negative_begun(end),
-                greatest: positive_begun(end) + negative_ended(start),
-            }
-        };
-        self.reads.iter().map(bounds).collect()
     }
 }

@@ -7,6 +7,7 @@ use rashomon_core::history::Pair;
 use serde::Deserialize;
 
 use crate::anomalies::wrong;
+use crate::findings::Cited;
 
 /// The arguments of a request.
 #[derive(Clone, Debug, Deserialize)]
@@ -56,45 +57,52 @@ pub(super) struct Node {
 
 /// An operation.
 #[derive(Clone, Debug)]
-pub(super) struct Call<'h> {
-    pub(super) pair: Pair<'h>,
+pub(super) struct Call {
+    pub(super) op: Cited,
+    pub(super) f: &'static str,
     pub(super) asked: Asked,
     /// `None` if the operation failed or is indeterminate.
     pub(super) answer: Option<Answer>,
 }
 
-impl<'h> Call<'h> {
+impl Call {
     /// Parses an operation that has one of these names.
-    pub(super) fn new(pair: Pair<'h>, names: &[&str]) -> Result<Call<'h>, String> {
-        let malformed = |_| wrong(&pair, "this is no operation on znodes");
-        if !names.contains(&pair.invoke.f.as_str()) {
-            return Err(wrong(&pair, format!("a tree of znodes has no operation `{}`", pair.invoke.f)));
-        }
+    pub(super) fn new(pair: &Pair<'_>, names: &[&'static str]) -> Result<Call, String> {
+        let malformed = |_| wrong(pair, "this is no operation on znodes");
+        let Some(f) = names.iter().copied().find(|name| *name == pair.invoke.f) else {
+            return Err(wrong(pair, format!("a tree of znodes has no operation `{}`", pair.invoke.f)));
+        };
         let asked = Asked::deserialize(&pair.invoke.value).map_err(malformed)?;
         let ok = pair.completion.filter(|op| op.kind == Kind::Ok);
         let answer = ok.map(|op| Answer::deserialize(&op.value)).transpose().map_err(malformed)?;
-        let is_complete = |answer: &Answer| match pair.invoke.f.as_str() {
+        let is_complete = |answer: &Answer| match f {
             "connect" => answer.id.is_some(),
             "set" => answer.version.is_some(),
             "children" => answer.children.is_some(),
             _ => true,
         };
         if !answer.as_ref().is_none_or(is_complete) {
-            return Err(wrong(&pair, "the answer lacks a field"));
+            return Err(wrong(pair, "the answer lacks a field"));
         }
-        Ok(Call { pair, asked, answer })
+        Ok(Call { op: Cited::new(pair), f, asked, answer })
+    }
+
+    /// The memory that it uses, if its paths are short.
+    pub(super) fn bytes(&self) -> usize {
+        let children = self.answer.as_ref().and_then(|answer| answer.children.as_ref());
+        size_of::<Call>() + (1 + children.map_or(0, BTreeSet::len)) * size_of::<String>() * 2
     }
 
     /// The session that the operation begins or uses.
     pub(super) fn session(&self) -> Option<u64> {
         match &self.answer {
-            Some(answer) if self.pair.invoke.f == "connect" => answer.id,
+            Some(answer) if self.f == "connect" => answer.id,
             _ => self.asked.client.map(|session| session.id),
         }
     }
 
     pub(super) fn is_write(&self) -> bool {
-        matches!(self.pair.invoke.f.as_str(), "create" | "set" | "delete")
+        matches!(self.f, "create" | "set" | "delete")
     }
 
     /// The session that owns the node of this `create`, unless the node is persistent.
@@ -116,7 +124,7 @@ impl<'h> Call<'h> {
     pub(super) fn may_write(&self, node: Node) -> bool {
         let Asked { version, client, .. } = self.asked;
         let is_in_order = client.is_none_or(|session| session.zxid < node.modified);
-        let fits = if self.pair.invoke.f == "create" {
+        let fits = if self.f == "create" {
             (node.version, node.created.unwrap_or(node.modified), node.owner)
                 == (0, node.modified, self.owner())
         } else {
@@ -127,6 +135,6 @@ impl<'h> Call<'h> {
     }
 
     pub(super) fn index(&self) -> u64 {
-        self.pair.invoke.index
+        self.op.index()
     }
 }

@@ -5,11 +5,16 @@ use std::collections::{BTreeMap, BTreeSet};
 use rashomon_core::{History, Kind, Verdict};
 
 use super::call::{Answer, Call};
-use super::{check_order, check_successes, check_views, parse};
-use crate::Budget;
-use crate::anomalies::{Anomalies, Decide, completed, wrong};
+use super::{Calls, check_order, check_successes, check_views};
+use crate::archive::Archive;
+use crate::findings::Findings;
+use crate::recorder::{self, RecorderStream};
 use crate::sort::OrderBy;
 use crate::undecided::Undecided;
+use crate::{Budget, Checker, StreamingChecker};
+
+const NAME: &str = "election";
+const OPERATIONS: &[&str] = &["connect", "create", "children", "get", "sync", "set", "delete"];
 
 /// Checks that an election has at most one primary in each state, and that waiting candidates are notified.
 ///
@@ -36,13 +41,13 @@ const ORDER: [&str; 9] = [
 /// A successful operation.
 #[derive(Clone, Copy, Debug)]
 struct Success<'c> {
-    call: &'c Call<'c>,
+    call: &'c Call,
     answer: &'c Answer,
 }
 
 impl<'c> Success<'c> {
     fn f(self) -> &'c str {
-        &self.call.pair.invoke.f
+        self.call.f
     }
 
     /// The name of the node that the operation creates or addresses.
@@ -127,7 +132,7 @@ impl<'c> Candidates<'c> {
     }
 
     /// Checks that a candidate was not gone before `proof` shows that it exists.
-    fn check_exists(&self, name: &str, proof: Success<'_>, anomalies: &mut Anomalies) {
+    fn check_exists(&self, name: &str, proof: Success<'_>, findings: &mut Findings) {
         let Some(&gone) = self.gone.get(name) else { return };
         // A delete needs its node only in the state before its own.
         let needed = proof.answer.zxid.saturating_sub(u64::from(proof.f() == "delete"));
@@ -139,7 +144,7 @@ impl<'c> Candidates<'c> {
             (_, Some(primary)) if name < primary => ("two-primaries", format!("made {primary} the primary")),
             _ => ("lost-candidate", format!("did not find {name}")),
         };
-        anomalies.report(anomaly, [gone.call.pair, proof.call.pair], || {
+        findings.cite(anomaly, [gone.call.op, proof.call.op], || {
             format!(
                 "op {} {what} in state {}, but op {} shows that {name} is still a candidate in state {needed}",
                 gone.call.index(),
@@ -150,19 +155,18 @@ impl<'c> Candidates<'c> {
     }
 
     /// Checks that each candidate comes from a create of its own.
-    fn check_origins(&self, calls: &[Call<'_>], anomalies: &mut Anomalies) {
-        let is_indeterminate = |call: &&Call<'_>| call.answer.is_none() && call.pair.outcome() != Kind::Fail;
-        let mut unused =
-            calls.iter().filter(|call| call.pair.invoke.f == "create").filter(is_indeterminate).peekable();
+    fn check_origins(&self, calls: &[Call], findings: &mut Findings) {
+        let is_indeterminate = |call: &&Call| call.answer.is_none() && call.op.outcome != Kind::Fail;
+        let mut unused = calls.iter().filter(|call| call.f == "create").filter(is_indeterminate).peekable();
         let mut seen: Vec<_> = self.first.iter().collect();
-        seen.order_by(|(_, op)| completed(&op.call.pair));
+        seen.order_by(|(_, op)| op.call.op.completed());
         for (name, op) in seen {
             let is_explained = match self.created.get(name) {
                 Some(create) => create.answer.zxid <= op.answer.zxid,
-                None => unused.next_if(|create| create.index() < completed(&op.call.pair)).is_some(),
+                None => unused.next_if(|create| create.index() < op.call.op.completed()).is_some(),
             };
             if !is_explained {
-                anomalies.report("invented-candidate", [op.call.pair], || {
+                findings.cite("invented-candidate", [op.call.op], || {
                     format!(
                         "op {} shows {name}, and no create up to its state explains that",
                         op.call.index()
@@ -173,21 +177,19 @@ impl<'c> Candidates<'c> {
     }
 
     /// Checks that a candidate which no client deletes lasts as long as its session can write.
-    fn check_lifetimes(&self, calls: &[Call<'_>], anomalies: &mut Anomalies) {
+    fn check_lifetimes(&self, calls: &[Call], findings: &mut Findings) {
         let mut first_deletes = BTreeMap::new();
-        for call in
-            calls.iter().filter(|call| call.pair.invoke.f == "delete" && call.pair.outcome() != Kind::Fail)
-        {
+        for call in calls.iter().filter(|call| call.f == "delete" && call.op.outcome != Kind::Fail) {
             first_deletes.entry(name(&call.asked.path)).or_insert(call.index());
         }
         let last_writes: BTreeMap<_, _> = self.writes.values().map(|op| (op.call.session(), *op)).collect();
         for (name, gone) in &self.gone {
             let may_be_deleted =
-                first_deletes.get(name).is_some_and(|index| *index < completed(&gone.call.pair));
+                first_deletes.get(name).is_some_and(|index| *index < gone.call.op.completed());
             let write = self.created.get(name).and_then(|create| last_writes.get(&create.call.session()));
             // A write to the candidate itself was checked with all other answers.
             if !may_be_deleted && let Some(write) = write.filter(|write| write.name() != *name) {
-                self.check_exists(name, *write, anomalies);
+                self.check_exists(name, *write, findings);
             }
         }
     }
@@ -206,7 +208,7 @@ impl<'c> Candidates<'c> {
 
     /// Checks that a session gets each event with the first answer whose state has the change. Returns the
     /// number of events.
-    fn check_watches(&self, answers: &[Success<'c>], anomalies: &mut Anomalies) -> usize {
+    fn check_watches(&self, answers: &[Success<'c>], findings: &mut Findings) -> usize {
         let until = answers.last().map_or(0, |op| op.answer.zxid);
         // For each watched path, the read and the change that follows it.
         let mut watches: BTreeMap<String, (Success<'_>, Success<'_>)> = BTreeMap::new();
@@ -215,7 +217,7 @@ impl<'c> Candidates<'c> {
             for (path, (read, change)) in
                 watches.extract_if(.., |_, (_, change)| change.answer.zxid <= op.answer.zxid)
             {
-                anomalies.report("lost-event", [read.call.pair, change.call.pair, op.call.pair], || {
+                findings.cite("lost-event", [read.call.op, change.call.op, op.call.op], || {
                     format!(
                         "op {} watches {path}, which had changed by state {} (op {}), but op {} shows state {} without an event",
                         read.call.index(),
@@ -240,20 +242,20 @@ impl<'c> Candidates<'c> {
 }
 
 /// Checks that the version of a candidate counts only the sets that may have happened.
-fn check_versions(calls: &[Call<'_>], answers: &[Success<'_>], anomalies: &mut Anomalies) {
-    let mut sets: BTreeMap<&str, Vec<&Call<'_>>> = BTreeMap::new();
-    for set in calls.iter().filter(|call| call.pair.invoke.f == "set") {
+fn check_versions(calls: &[Call], answers: &[Success<'_>], findings: &mut Findings) {
+    let mut sets: BTreeMap<&str, Vec<&Call>> = BTreeMap::new();
+    for set in calls.iter().filter(|call| call.f == "set") {
         sets.entry(name(&set.asked.path)).or_default().push(set);
     }
     for op in answers.iter().filter(|op| matches!(op.f(), "set" | "get")) {
         let Some(version) = op.answer.version.or(op.answer.node.map(|node| node.version)) else { continue };
         let begun = sets.get(op.name()).into_iter().flatten();
-        let (failed, possible): (Vec<&Call<'_>>, Vec<_>) = begun
-            .take_while(|set| set.index() < completed(&op.call.pair))
-            .partition(|set| set.pair.outcome() == Kind::Fail);
+        let (failed, possible): (Vec<&Call>, Vec<_>) = begun
+            .take_while(|set| set.index() < op.call.op.completed())
+            .partition(|set| set.op.outcome == Kind::Fail);
         if version > possible.len() as u64 {
-            let ops = failed.iter().map(|set| set.pair).chain([op.call.pair]);
-            anomalies.report("invented-version", ops, || {
+            let ops = failed.iter().map(|set| set.op).chain([op.call.op]);
+            findings.cite("invented-version", ops, || {
                 format!(
                     "op {} shows {} with version {version}, but only {} of its sets may have happened",
                     op.call.index(),
@@ -266,73 +268,81 @@ fn check_versions(calls: &[Call<'_>], answers: &[Success<'_>], anomalies: &mut A
 }
 
 /// Returns an error unless all operations concern the sequential children of one parent.
-fn check_paths(calls: &[Call<'_>]) -> Result<(), String> {
+fn check_paths(calls: &[Call]) -> Result<(), String> {
     let mut common = None;
-    for Call { pair, asked, answer } in calls {
-        let parent = match pair.invoke.f.as_str() {
+    for Call { op, f, asked, answer } in calls {
+        let parent = match *f {
             "connect" | "sync" => continue,
             "create"
                 if asked.mode != "sequential"
                     || answer.as_ref().is_some_and(|answer| answer.path.is_none()) =>
             {
-                return Err(wrong(pair, "a candidate is a sequential node, and its answer has a path"));
+                return Err(format!(
+                    "op {}: a candidate is a sequential node, and its answer has a path",
+                    op.index()
+                ));
             }
             "children" => asked.path.as_str(),
             _ => asked.path.rsplit_once('/').unwrap_or_default().0,
         };
         if *common.get_or_insert(parent) != parent {
-            return Err(wrong(pair, "all candidates must have the same parent"));
+            return Err(format!("op {}: all candidates must have the same parent", op.index()));
         }
     }
     Ok(())
 }
 
-impl Decide for Election {
+impl Checker for Election {
     fn name(&self) -> &'static str {
-        "election"
+        NAME
     }
 
-    fn decide(&self, history: &History, budget: &Budget<'_>) -> Result<Verdict, Undecided> {
-        let calls =
-            parse(history, &["connect", "create", "children", "get", "sync", "set", "delete"], budget)?;
-        check_paths(&calls)?;
-        let mut anomalies = Anomalies::within(budget);
-        // ZooKeeper does not return the zxid that begins a session, so `connect` counts as a read.
-        check_order(&calls, &["create", "set", "delete"], &mut anomalies);
-        let mut answers: Vec<Success<'_>> =
-            calls.iter().filter_map(|call| Some(Success { call, answer: call.answer.as_ref()? })).collect();
-        let mut sessions: BTreeMap<u64, Vec<Success<'_>>> = BTreeMap::new();
-        for op in &answers {
-            if let Some(session) = op.call.session() {
-                sessions.entry(session).or_default().push(*op);
-            }
-        }
-        answers.order_by(|op| op.answer.zxid);
-        let candidates = Candidates::new(&answers);
-        for op in &answers {
-            for name in op.shown() {
-                candidates.check_exists(name, *op, &mut anomalies);
-            }
-        }
-        candidates.check_origins(&calls, &mut anomalies);
-        candidates.check_lifetimes(&calls, &mut anomalies);
-        check_versions(&calls, &answers, &mut anomalies);
-        let mut events = 0;
-        for own in sessions.values() {
-            check_views(&own.iter().map(|op| op.call).collect::<Vec<_>>(), &mut anomalies);
-            events += candidates.check_watches(own, &mut anomalies);
-        }
-        let primaries =
-            answers.iter().filter_map(|op| candidates.elected(*op)).collect::<BTreeSet<_>>().len();
-        let count = candidates.first.len();
-        let facts = format!("{primaries} of {count} candidates became the primary, with {events} events");
-        let successes = check_successes(&calls);
-        let tested = match &successes {
-            Err(reason) => Err(reason.as_str()),
-            Ok(()) if primaries > 0 => Ok(""),
-            Ok(()) => Err(""),
-        };
-        let counts = [("candidates", count), ("primaries", primaries), ("events", events)];
-        Ok(anomalies.conclude(self.name(), &ORDER, &facts, tested, &counts))
+    fn check(&self, history: &History, budget: &Budget<'_>) -> Verdict {
+        recorder::check(Calls::recorder(NAME, OPERATIONS, check), history, budget)
     }
+
+    fn streaming(&self) -> Option<Box<dyn StreamingChecker + '_>> {
+        Some(Box::new(RecorderStream::new(Calls::recorder(NAME, OPERATIONS, check))))
+    }
+}
+
+fn check(calls: &[Call], archive: &dyn Archive, budget: &Budget<'_>) -> Result<Verdict, Undecided> {
+    check_paths(calls)?;
+    let mut findings = Findings::within(budget);
+    // ZooKeeper does not return the zxid that begins a session, so `connect` counts as a read.
+    check_order(calls, &["create", "set", "delete"], &mut findings);
+    let mut answers: Vec<Success<'_>> =
+        calls.iter().filter_map(|call| Some(Success { call, answer: call.answer.as_ref()? })).collect();
+    let mut sessions: BTreeMap<u64, Vec<Success<'_>>> = BTreeMap::new();
+    for op in &answers {
+        if let Some(session) = op.call.session() {
+            sessions.entry(session).or_default().push(*op);
+        }
+    }
+    answers.order_by(|op| op.answer.zxid);
+    let candidates = Candidates::new(&answers);
+    for op in &answers {
+        for name in op.shown() {
+            candidates.check_exists(name, *op, &mut findings);
+        }
+    }
+    candidates.check_origins(calls, &mut findings);
+    candidates.check_lifetimes(calls, &mut findings);
+    check_versions(calls, &answers, &mut findings);
+    let mut events = 0;
+    for own in sessions.values() {
+        check_views(&own.iter().map(|op| op.call).collect::<Vec<_>>(), &mut findings);
+        events += candidates.check_watches(own, &mut findings);
+    }
+    let primaries = answers.iter().filter_map(|op| candidates.elected(*op)).collect::<BTreeSet<_>>().len();
+    let count = candidates.first.len();
+    let facts = format!("{primaries} of {count} candidates became the primary, with {events} events");
+    let successes = check_successes(calls);
+    let tested = match &successes {
+        Err(reason) => Err(reason.as_str()),
+        Ok(()) if primaries > 0 => Ok(""),
+        Ok(()) => Err(""),
+    };
+    let counts = [("candidates", count), ("primaries", primaries), ("events", events)];
+    Ok(findings.read_operations(archive)?.conclude(NAME, &ORDER, &facts, tested, &counts))
 }

@@ -5,38 +5,38 @@ use std::collections::BTreeMap;
 use rashomon_core::Kind;
 
 use super::call::{Answer, Call, Session};
-use crate::anomalies::{Anomalies, completed};
+use crate::findings::Findings;
 
 /// What an operation proves about a path.
 #[derive(Clone, Copy, Debug)]
-struct State<'c, 'h> {
+struct State<'c> {
     /// The value and version of the node, if there is one.
     node: Option<(i64, u64)>,
-    call: &'c Call<'h>,
+    call: &'c Call,
 }
 
 /// The facts that a history proves.
 #[derive(Debug, Default)]
-pub(super) struct Facts<'c, 'h> {
+pub(super) struct Facts<'c> {
     /// The known states of each path, keyed by the zxid at which they began.
-    paths: BTreeMap<&'c str, BTreeMap<u64, State<'c, 'h>>>,
+    paths: BTreeMap<&'c str, BTreeMap<u64, State<'c>>>,
     /// The reads that show no node at a path, by their zxids.
-    absences: BTreeMap<(&'c str, u64), &'c Call<'h>>,
+    absences: BTreeMap<(&'c str, u64), &'c Call>,
     /// The write of each value.
-    writers: BTreeMap<i64, &'c Call<'h>>,
+    writers: BTreeMap<i64, &'c Call>,
     /// The writes of each path whose outcome is unknown.
-    doubts: BTreeMap<&'c str, Vec<&'c Call<'h>>>,
+    doubts: BTreeMap<&'c str, Vec<&'c Call>>,
     /// The highest zxid in an answer to each session.
     alive: BTreeMap<u64, u64>,
     /// The zxid at which each session had certainly ended.
-    ended: BTreeMap<u64, (u64, &'c Call<'h>)>,
+    ended: BTreeMap<u64, (u64, &'c Call)>,
 }
 
-impl<'c, 'h> Facts<'c, 'h> {
-    pub(super) fn new(calls: &'c [Call<'h>]) -> Facts<'c, 'h> {
+impl<'c> Facts<'c> {
+    pub(super) fn new(calls: &'c [Call]) -> Facts<'c> {
         let mut facts = Facts::default();
         for call in calls {
-            let Call { pair, asked, answer } = call;
+            let Call { op, asked, answer, .. } = call;
             if let (Some(former), Some(answer)) = (asked.former, answer) {
                 facts.ended.entry(former).or_insert((answer.zxid, call));
             }
@@ -50,7 +50,7 @@ impl<'c, 'h> Facts<'c, 'h> {
             if let Some(value) = asked.value {
                 facts.writers.insert(value, call);
             }
-            if pair.outcome() == Kind::Fail {
+            if op.outcome == Kind::Fail {
                 continue;
             }
             let Some(answer) = answer else {
@@ -65,30 +65,30 @@ impl<'c, 'h> Facts<'c, 'h> {
     }
 
     /// The last state of a path that is known up to a zxid.
-    fn before(&self, path: &str, zxid: u64) -> Option<(u64, State<'c, 'h>)> {
+    fn before(&self, path: &str, zxid: u64) -> Option<(u64, State<'c>)> {
         self.paths.get(path)?.range(..=zxid).next_back().map(|(zxid, state)| (*zxid, *state))
     }
 
     /// Whether an indeterminate write may have changed the path between the zxid `since` and the answer to
     /// `call`. Such a write follows the last zxid that its client saw, and precedes the end of its session.
-    fn is_indeterminate(&self, path: &str, since: u64, call: &Call<'_>) -> bool {
+    fn is_indeterminate(&self, path: &str, since: u64, call: &Call) -> bool {
         let to = call.answer.as_ref().map_or(u64::MAX, |answer| answer.zxid);
         let fits = |session: Session| {
             session.zxid < to && self.ended.get(&session.id).is_none_or(|(end, _)| since < *end)
         };
         let mut doubts = self.doubts.get(path).into_iter().flatten();
-        doubts.any(|write| write.index() < completed(&call.pair) && write.asked.client.is_none_or(fits))
+        doubts.any(|write| write.index() < call.op.completed() && write.asked.client.is_none_or(fits))
     }
 
     /// The first change of a path with a zxid in `since + 1..=to`.
-    fn change(&self, path: &str, since: u64, to: u64) -> Option<(u64, State<'c, 'h>)> {
+    fn change(&self, path: &str, since: u64, to: u64) -> Option<(u64, State<'c>)> {
         let states = self.paths.get(path).filter(|_| since < to)?;
         states.range(since + 1..=to).next().map(|(zxid, state)| (*zxid, *state))
     }
 
     /// Evidence that the ephemeral node which `read` showed is gone by the zxid `to`: the end of its session,
     /// or a later read.
-    fn expiry(&self, read: &'c Call<'h>, to: u64) -> Option<(u64, &'c Call<'h>)> {
+    fn expiry(&self, read: &'c Call, to: u64) -> Option<(u64, &'c Call)> {
         let (answer, path) =
             (read.answer.as_ref().filter(|answer| answer.zxid < to)?, read.asked.path.as_str());
         let ended = self.ended.get(&answer.node?.owner?).filter(|(end, _)| answer.zxid < *end && *end <= to);
@@ -98,7 +98,7 @@ impl<'c, 'h> Facts<'c, 'h> {
 
     /// Whether the last known node may have ended with its session, up to this zxid.
     fn may_have_expired(&self, path: &str, zxid: u64) -> bool {
-        let owner = |state: &State<'_, '_>| match state.call.pair.invoke.f.as_str() {
+        let owner = |state: &State<'_>| match state.call.f {
             // A `set` does not change the owner.
             "set" => None,
             "get" => Some(state.call.answer.as_ref().and_then(|answer| answer.node?.owner)),
@@ -110,7 +110,7 @@ impl<'c, 'h> Facts<'c, 'h> {
     }
 
     /// Checks the node that a read returned, and records it as a fact.
-    pub(super) fn check_read(&mut self, call: &'c Call<'h>, anomalies: &mut Anomalies) {
+    pub(super) fn check_read(&mut self, call: &'c Call, findings: &mut Findings) {
         let (Some(answer), path) = (&call.answer, call.asked.path.as_str()) else { return };
         let op = call.index();
         let Some(node) = answer.node else {
@@ -121,13 +121,13 @@ impl<'c, 'h> Facts<'c, 'h> {
             let has_answer = writer.answer.as_ref().is_none_or(|write| {
                 (write.zxid, write.version.unwrap_or_default()) == (node.modified, node.version)
             }) && writer.may_write(node);
-            let has_path = writer.may_change(path) && writer.pair.outcome() != Kind::Fail;
-            has_path && has_answer && writer.index() < completed(&call.pair) && node.modified <= answer.zxid
+            let has_path = writer.may_change(path) && writer.op.outcome != Kind::Fail;
+            has_path && has_answer && writer.index() < call.op.completed() && node.modified <= answer.zxid
         });
         let state = State { node: Some((node.value, node.version)), call };
         let known = *self.paths.entry(path).or_default().entry(node.modified).or_insert(state);
         if writer.is_none() || known.node != state.node {
-            anomalies.report("invented-node", [known.call.pair, call.pair], || {
+            findings.cite("invented-node", [known.call.op, call.op], || {
                 format!(
                     "op {op} shows {} at {path} with version {} since {}, and no write explains that",
                     node.value, node.version, node.modified
@@ -137,7 +137,7 @@ impl<'c, 'h> Facts<'c, 'h> {
         if let Some((end, closer)) = node.owner.and_then(|owner| self.ended.get(&owner))
             && *end <= answer.zxid
         {
-            anomalies.report("outlived-session", [closer.pair, call.pair], || {
+            findings.cite("outlived-session", [closer.op, call.op], || {
                 format!(
                     "op {op} shows the ephemeral node {path} in state {}, but its session had ended at {end} (op {})",
                     answer.zxid,
@@ -148,12 +148,12 @@ impl<'c, 'h> Facts<'c, 'h> {
     }
 
     /// Checks that a changed node has the `created` and the owner of the last create before it.
-    pub(super) fn check_origin(&self, call: &Call<'h>, anomalies: &mut Anomalies) {
+    pub(super) fn check_origin(&self, call: &Call, findings: &mut Findings) {
         let (Some(Answer { node: Some(node), .. }), path) = (&call.answer, call.asked.path.as_str()) else {
             return;
         };
         let states = self.paths.get(path).into_iter().flat_map(|states| states.range(..=node.modified).rev());
-        let origin = states.into_iter().find_map(|(zxid, state)| match state.call.pair.invoke.f.as_str() {
+        let origin = states.into_iter().find_map(|(zxid, state)| match state.call.f {
             "create" => Some((*zxid, state.call)),
             "get" if state.node.is_some_and(|(_, version)| version == 0) => Some((*zxid, state.call)),
             _ => None,
@@ -168,7 +168,7 @@ impl<'c, 'h> Facts<'c, 'h> {
         let is_later =
             node.created.is_none_or(|later| later > created) && self.is_indeterminate(path, created, call);
         if node.version > 0 && !is_same && !is_later {
-            anomalies.report("invented-node", [origin.pair, call.pair], || {
+            findings.cite("invented-node", [origin.op, call.op], || {
                 format!(
                     "op {} shows {path} with another owner or `created` than its create at {created}",
                     call.index()
@@ -178,7 +178,7 @@ impl<'c, 'h> Facts<'c, 'h> {
     }
 
     /// Checks that a read shows the last change of its path that is known.
-    pub(super) fn check_state(&self, call: &Call<'h>, anomalies: &mut Anomalies) {
+    pub(super) fn check_state(&self, call: &Call, findings: &mut Findings) {
         let (Some(answer), path) = (&call.answer, call.asked.path.as_str()) else { return };
         let Some((changed, last)) = self.before(path, answer.zxid) else { return };
         let is_explained = match answer.node {
@@ -190,7 +190,7 @@ impl<'c, 'h> Facts<'c, 'h> {
             }
         };
         if !is_explained {
-            anomalies.report("lost-write", [last.call.pair, call.pair], || {
+            findings.cite("lost-write", [last.call.op, call.op], || {
                 format!(
                     "op {} shows {path} in state {} without its change at {changed}, which op {} shows",
                     call.index(),
@@ -202,7 +202,7 @@ impl<'c, 'h> Facts<'c, 'h> {
     }
 
     /// Checks that a write was legal in the previous known state of its path.
-    pub(super) fn check_write(&self, call: &Call<'h>, anomalies: &mut Anomalies) {
+    pub(super) fn check_write(&self, call: &Call, findings: &mut Findings) {
         let Some(answer) = &call.answer else { return };
         let (path, before) =
             (answer.path.as_deref().unwrap_or(&call.asked.path), answer.zxid.saturating_sub(1));
@@ -212,7 +212,7 @@ impl<'c, 'h> Facts<'c, 'h> {
         let next = |version: u64| Some(version.saturating_add(1));
         let is_expected =
             expected.is_none_or(|version| answer.version.is_none() || answer.version == next(version));
-        let is_possible = match call.pair.invoke.f.as_str() {
+        let is_possible = match call.f {
             "create" => version.is_none() || self.may_have_expired(path, before),
             "set" => version.is_some_and(|version| answer.version == next(version)),
             _ => version.is_some_and(|version| expected.is_none_or(|expected| expected == version)),
@@ -221,16 +221,16 @@ impl<'c, 'h> Facts<'c, 'h> {
         let is_number =
             |digits: &str| !digits.is_empty() && digits.bytes().all(|digit| digit.is_ascii_digit());
         if !number.is_some_and(if call.asked.mode == "sequential" { is_number } else { str::is_empty }) {
-            anomalies.report("impossible-write", [call.pair], || {
+            findings.cite("impossible-write", [call.op], || {
                 format!("op {} asked for {}, and got {path}", call.index(), call.asked.path)
             });
         }
         if !is_expected || !(is_possible || self.is_indeterminate(path, changed.unwrap_or(0), call)) {
-            let before = last.map(|last| last.call.pair);
-            anomalies.report("impossible-write", before.into_iter().chain([call.pair]), || {
+            let before = last.map(|last| last.call.op);
+            findings.cite("impossible-write", before.into_iter().chain([call.op]), || {
                 let version =
                     version.map_or_else(|| "no node".to_owned(), |version| format!("version {version}"));
-                let f = &call.pair.invoke.f;
+                let f = &call.f;
                 format!(
                     "the {f} of op {} succeeded at {}, where {path} had {version}",
                     call.index(),
@@ -241,9 +241,9 @@ impl<'c, 'h> Facts<'c, 'h> {
     }
 
     /// Checks that a session begins once, and that none of its requests succeeds in a state after its end.
-    pub(super) fn check_session(&self, session: u64, calls: &[&Call<'h>], anomalies: &mut Anomalies) {
-        if let Some(again) = calls[1..].iter().find(|call| call.pair.invoke.f == "connect") {
-            anomalies.report("repeated-name", [calls[0].pair, again.pair], || {
+    pub(super) fn check_session(&self, session: u64, calls: &[&Call], findings: &mut Findings) {
+        if let Some(again) = calls[1..].iter().find(|call| call.f == "connect") {
+            findings.cite("repeated-name", [calls[0].op, again.op], || {
                 format!(
                     "op {} began the session {session}, which op {} had already",
                     again.index(),
@@ -255,7 +255,7 @@ impl<'c, 'h> Facts<'c, 'h> {
         if let Some(late) =
             calls.iter().find(|call| call.answer.as_ref().is_some_and(|answer| answer.zxid >= *end))
         {
-            anomalies.report("outlived-session", [closer.pair, late.pair], || {
+            findings.cite("outlived-session", [closer.op, late.op], || {
                 format!(
                     "op {} succeeded in a state after {end}, where its session had ended (op {})",
                     late.index(),
@@ -267,9 +267,9 @@ impl<'c, 'h> Facts<'c, 'h> {
 
     /// Checks the watches of one session. The first answer whose state includes a change must carry the
     /// event, and every event needs a change. Returns the number of events.
-    pub(super) fn check_watches(&self, calls: &[&'c Call<'h>], anomalies: &mut Anomalies) -> usize {
+    pub(super) fn check_watches(&self, calls: &[&'c Call], findings: &mut Findings) -> usize {
         // For each watched path, the zxid and the read that set the watch.
-        let mut watches: BTreeMap<&str, (u64, &Call<'_>)> = BTreeMap::new();
+        let mut watches: BTreeMap<&str, (u64, &Call)> = BTreeMap::new();
         let mut events = 0;
         for call in calls {
             let Some(answer) = &call.answer else { continue };
@@ -283,8 +283,8 @@ impl<'c, 'h> Facts<'c, 'h> {
                         || had_node && self.may_have_expired(path, answer.zxid)
                 });
                 if !is_explained {
-                    let watch = watch.map(|(_, watch)| watch.pair);
-                    anomalies.report("invented-event", watch.into_iter().chain([call.pair]), || {
+                    let watch = watch.map(|(_, watch)| watch.op);
+                    findings.cite("invented-event", watch.into_iter().chain([call.op]), || {
                         format!(
                             "op {} announces a change of {path}, and there was none to announce",
                             call.index()
@@ -295,7 +295,7 @@ impl<'c, 'h> Facts<'c, 'h> {
             watches.retain(|path, (since, watch)| {
                 let written = self.change(path, *since, answer.zxid).map(|(zxid, state)| (zxid, state.call));
                 let Some((zxid, proof)) = written.or_else(|| self.expiry(watch, answer.zxid)) else { return true };
-                anomalies.report("lost-event", [watch.pair, proof.pair, call.pair], || {
+                findings.cite("lost-event", [watch.op, proof.op, call.op], || {
                     format!(
                         "op {} shows the state {}, and the client was not notified that {path} had changed by {zxid} (op {}), \
                          although op {} watches it",

@@ -5,14 +5,19 @@ mod values;
 use std::collections::BTreeMap;
 
 use rashomon_core::history::Pair;
-use rashomon_core::{History, Verdict};
+use rashomon_core::{History, Op, Verdict};
 
 pub use values::{Account, Balances, EqualBalances, Transfer};
 
-use crate::Budget;
-use crate::anomalies::{Anomalies, Decide, by_key, wrong};
+use crate::anomalies::wrong;
+use crate::archive::Archive;
 use crate::describe::{node, returned};
+use crate::findings::Findings;
+use crate::recorder::{self, KeyTable, Recorder, RecorderStream, map_bytes};
 use crate::undecided::Undecided;
+use crate::{Budget, Checker, StreamingChecker};
+
+const NAME: &str = "bank";
 
 /// The accounts and initial balances that the workload `bank` uses.
 pub const BANK: EqualBalances = EqualBalances { accounts: 6, balance: 20 };
@@ -56,13 +61,14 @@ struct Problem {
     transfers: Vec<u64>,
 }
 
-type Transfers<'h> = BTreeMap<u64, (Transfer, Pair<'h>)>;
+/// The transfers by their ids, each with the index of its invocation.
+type Transfers = BTreeMap<u64, (Transfer, u64)>;
 
-/// The transfers and the successful reads of one bank.
+/// What the reads of one bank are compared with.
 #[derive(Debug, Default)]
-struct Operations<'h> {
-    transfers: Transfers<'h>,
-    reads: Vec<(Pair<'h>, Balances)>,
+struct Ledger {
+    transfers: Transfers,
+    first_read: Option<Balances>,
 }
 
 impl Bank {
@@ -83,7 +89,7 @@ impl Bank {
     }
 
     /// Lists the problems of a read. `first_read` is the first read of the same bank.
-    fn problems(&self, read: &Balances, first_read: &Balances, transfers: &Transfers<'_>) -> Vec<Problem> {
+    fn problems(&self, read: &Balances, first_read: &Balances, transfers: &Transfers) -> Vec<Problem> {
         let mut problems = Vec::new();
         let mut add = |name, because, transfers| problems.push(Problem { name, because, transfers });
         let numbers = read.numbers();
@@ -125,68 +131,130 @@ impl Bank {
     }
 }
 
-impl Decide for Bank {
+impl Checker for Bank {
     fn name(&self) -> &'static str {
-        "bank"
+        NAME
     }
 
-    fn decide(&self, history: &History, budget: &Budget<'_>) -> Result<Verdict, Undecided> {
-        let banks = by_key(history, budget, Operations::add)?;
-        let reads: usize = banks.iter().map(|bank| bank.reads.len()).sum();
+    fn check(&self, history: &History, budget: &Budget<'_>) -> Verdict {
+        recorder::check(Box::new(Reads::new(self.clone(), Findings::within(budget))), history, budget)
+    }
+
+    fn streaming(&self) -> Option<Box<dyn StreamingChecker + '_>> {
+        Some(Box::new(RecorderStream::new(Box::new(Reads::new(self.clone(), Findings::default())))))
+    }
+}
+
+/// A successful read.
+struct Read {
+    /// The index of its invocation.
+    call: u64,
+    bank: u32,
+    node: String,
+    balances: Balances,
+}
+
+/// Checks each read when it ends, and then forgets it.
+struct Reads {
+    bank: Bank,
+    keys: KeyTable,
+    /// The banks, by [`KeyTable::object_of`].
+    ledgers: BTreeMap<u32, Ledger>,
+    transfers: usize,
+    count: usize,
+    /// The reads that show a transfer which had not begun. They are checked at the end.
+    early: Vec<Read>,
+    findings: Findings,
+}
+
+impl Reads {
+    fn new(bank: Bank, findings: Findings) -> Reads {
+        let (keys, ledgers) = (KeyTable::default(), BTreeMap::new());
+        Reads { bank, keys, ledgers, transfers: 0, count: 0, early: Vec::new(), findings }
+    }
+
+    fn check_read(&mut self, Read { call, bank, node, balances }: &Read) {
+        let Ledger { transfers, first_read } = &self.ledgers[bank];
+        for problem in self.bank.problems(balances, first_read.as_ref().unwrap_or(balances), transfers) {
+            let cited = problem.transfers.iter().filter_map(|id| transfers.get(id));
+            let calls: Vec<u64> = cited.map(|(_, call)| *call).chain([*call]).collect();
+            self.findings
+                .report(problem.name, &calls, || format!("{node} (op {call}) returned {}", problem.because));
+        }
+    }
+}
+
+impl Recorder for Reads {
+    fn name(&self) -> &'static str {
+        NAME
+    }
+
+    fn invoke(&mut self, invoke: &Op) -> usize {
+        // No read can name a transfer without an id.
+        if invoke.f == "transfer"
+            && invoke.value.get("id").is_some()
+            && let Ok(transfer) = Transfer::parse(&invoke.value)
+        {
+            let ledger = self.ledgers.entry(self.keys.object_of(invoke)).or_default();
+            ledger.transfers.insert(transfer.id, (transfer, invoke.index));
+            self.transfers += 1;
+        }
+        0
+    }
+
+    fn record(&mut self, _number: usize, pair: &Pair<'_>) -> Result<(), String> {
+        let balances = match (pair.invoke.f.as_str(), returned(pair)) {
+            ("transfer", _) | ("read", None) => return Ok(()),
+            ("read", Some(result)) => Balances::parse(result).map_err(|reason| wrong(pair, reason))?,
+            (other, _) => return Err(wrong(pair, format!("a bank has no operation `{other}`"))),
+        };
+        self.count += 1;
+        let (bank, node) = (self.keys.object_of(pair.invoke), node(pair).unwrap_or("the read").to_owned());
+        let ledger = self.ledgers.entry(bank).or_default();
+        ledger.first_read.get_or_insert_with(|| balances.clone());
+        let mut ids = balances.accounts.iter().flat_map(|account| &account.transfers).flatten();
+        let is_early = ids.any(|id| !ledger.transfers.contains_key(id));
+        let read = Read { call: pair.invoke.index, bank, node, balances };
+        if is_early {
+            self.early.push(read);
+        } else {
+            self.check_read(&read);
+        }
+        Ok(())
+    }
+
+    fn bytes(&self) -> usize {
+        let accounts = BANK.accounts as usize * size_of::<Account>();
+        self.keys.bytes()
+            + (self.ledgers.len() + self.early.len()) * (size_of::<Read>() + accounts)
+            + map_bytes::<(u64, Transfer, u64)>(self.transfers)
+    }
+
+    fn check(mut self: Box<Self>, archive: &dyn Archive, _budget: &Budget<'_>) -> Result<Verdict, Undecided> {
+        for read in std::mem::take(&mut self.early) {
+            self.check_read(&read);
+        }
+        let Reads { bank, ledgers, count: reads, findings, .. } = *self;
         if reads == 0 {
             return Err(Undecided::vacuous("no read succeeded"));
         }
-        if matches!(self.first, FirstBalances::FirstRead) && reads < 2 {
+        if matches!(bank.first, FirstBalances::FirstRead) && reads < 2 {
             return Err(Undecided::vacuous("there is only one read, and nothing to compare it with"));
         }
-        let mut anomalies = Anomalies::within(budget);
-        for bank in &banks {
-            for ((read, balances), step) in bank.reads.iter().zip(0..) {
-                budget.check(step, 0)?;
-                for Problem { name, because, transfers } in
-                    self.problems(balances, &bank.reads[0].1, &bank.transfers)
-                {
-                    let transfers = transfers.iter().filter_map(|id| bank.transfers.get(id));
-                    let ops = transfers.map(|(_, pair)| *pair).chain([*read]);
-                    let from = node(read).unwrap_or("the read");
-                    let because = || format!("{from} (op {}) returned {because}", read.invoke.index);
-                    anomalies.report(name, ops, because);
-                }
-            }
-        }
-        let read_banks = banks.iter().filter(|bank| !bank.reads.is_empty()).count();
-        let total = match &self.first {
+        let read_banks = ledgers.values().filter(|ledger| ledger.first_read.is_some()).count();
+        let total = match &bank.first {
             FirstBalances::Equal(first) => first.total().to_string(),
             FirstBalances::Given(first) => first.total().to_string(),
             FirstBalances::FirstRead => "that of the first read".to_owned(),
         };
         let facts = format!("{reads} reads of {read_banks} banks");
         let tested = format!(": the total is always {total}");
-        Ok(anomalies.conclude(self.name(), &ORDER, &facts, Ok(&tested), &[("reads", reads)]))
-    }
-}
-
-impl<'h> Operations<'h> {
-    /// Adds an operation. Returns its size in bytes, or an error if it is malformed.
-    fn add(&mut self, pair: Pair<'h>) -> Result<usize, String> {
-        match (pair.invoke.f.as_str(), returned(&pair)) {
-            ("transfer", _) => {
-                // No read can name a transfer without an id.
-                if let Ok(transfer) = Transfer::parse(&pair.invoke.value) {
-                    self.transfers.insert(transfer.id, (transfer, pair));
-                }
-                Ok(size_of::<(u64, Transfer, Pair<'_>)>())
-            }
-            ("read", None) => Ok(0),
-            ("read", Some(result)) => {
-                let balances = Balances::parse(result).map_err(|reason| wrong(&pair, reason))?;
-                let ids = balances.accounts.iter().flat_map(|account| &account.transfers).map(Vec::len);
-                let ids: usize = ids.sum();
-                let bytes = balances.accounts.len() * size_of::<Account>() + ids * size_of::<u64>();
-                self.reads.push((pair, balances));
-                Ok(bytes)
-            }
-            (other, _) => Err(wrong(&pair, format!("a bank has no operation `{other}`"))),
-        }
+        Ok(findings.read_operations(archive)?.conclude(
+            NAME,
+            &ORDER,
+            &facts,
+            Ok(&tested),
+            &[("reads", reads)],
+        ))
     }
 }

@@ -7,8 +7,9 @@ use rashomon_core::{History, Verdict};
 
 use super::Jobs;
 use super::serial::{Inputs, Output, Program};
+use crate::findings::Findings;
 use crate::jobs::report;
-use crate::recorder::{self, Findings, RecorderStream};
+use crate::recorder::{self, RecorderStream};
 use crate::{Budget, Checker, StreamingChecker};
 
 /// Keys and values as JSON text.

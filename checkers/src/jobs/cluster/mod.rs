@@ -57,7 +57,8 @@ use rustc_hash::FxHashSet;
 
 use crate::anomalies::wrong;
 use crate::archive::Archive;
-use crate::recorder::{self, Finding, Findings, Recorder, RecorderStream};
+use crate::findings::{Finding, Findings};
+use crate::recorder::{self, Recorder, RecorderStream};
 use crate::undecided::Undecided;
 use crate::{Budget, Checker, StreamingChecker};
 use apps::Apps;

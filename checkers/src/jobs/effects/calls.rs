@@ -9,9 +9,10 @@ use super::ledgers::{Entry, Ledgers, Place};
 use super::{Recorded, number};
 use crate::Budget;
 use crate::describe::returned;
+use crate::findings::Findings;
 use crate::jobs::claims::{Claim, Claims};
 use crate::jobs::{Span, is_closing, report};
-use crate::recorder::{Findings, KeyTable};
+use crate::recorder::KeyTable;
 use crate::undecided::Undecided;
 
 /// The service name with which a call says that any backend may handle it.

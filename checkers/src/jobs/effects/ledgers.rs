@@ -8,8 +8,8 @@ use rashomon_core::history::Pair;
 
 use super::{Recorded, number};
 use crate::describe::returned;
+use crate::findings::Findings;
 use crate::jobs::{Span, report};
-use crate::recorder::Findings;
 
 /// The page size of ledger reads. A read that returns fewer entries has reached the end of the ledger.
 const PAGE: usize = 500;

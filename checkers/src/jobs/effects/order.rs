@@ -9,8 +9,8 @@ use std::collections::{BTreeMap, VecDeque};
 use super::Recorded;
 use super::ledgers::{Entry, Place};
 use crate::Budget;
+use crate::findings::Findings;
 use crate::jobs::{Span, report};
-use crate::recorder::Findings;
 use crate::undecided::Undecided;
 
 /// A lower bound on the time of an entry: an operation that began before the entry was applied, and the

@@ -13,8 +13,9 @@ use super::shares::is_unlikely;
 use super::{Recorded, number};
 use crate::Budget;
 use crate::describe::returned;
+use crate::findings::Findings;
 use crate::jobs::{Span, is_closing, report};
-use crate::recorder::{Findings, KeyTable};
+use crate::recorder::KeyTable;
 use crate::undecided::Undecided;
 
 /// The rules of an `apply` that was not refused.

@@ -9,8 +9,8 @@ use rashomon_core::history::Pair;
 use super::calls::Call;
 use super::{Recorded, number};
 use crate::describe::returned;
+use crate::findings::Findings;
 use crate::jobs::{Span, report};
-use crate::recorder::Findings;
 
 /// What clients have learned about the state of a saga.
 #[derive(Clone, Copy, Debug, Default)]

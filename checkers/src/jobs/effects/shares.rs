@@ -10,8 +10,8 @@ use super::Recorded;
 use super::calls::Call;
 use super::weights::{Balancer, Period, Sharing};
 use crate::Budget;
+use crate::findings::Findings;
 use crate::jobs::{Span, report};
-use crate::recorder::Findings;
 use crate::undecided::Undecided;
 
 /// The accepted probability, per history, of a false positive for a correct random policy.

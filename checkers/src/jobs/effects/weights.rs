@@ -9,8 +9,9 @@ use rashomon_core::{Kind, Op};
 use super::{Recorded, number};
 use crate::Budget;
 use crate::describe::returned;
+use crate::findings::Findings;
 use crate::jobs::{Span, is_closing, report};
-use crate::recorder::{Findings, KeyTable};
+use crate::recorder::KeyTable;
 use crate::sort::OrderBy;
 use crate::undecided::Undecided;
 

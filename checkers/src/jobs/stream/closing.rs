@@ -4,8 +4,8 @@ use std::collections::BTreeSet;
 
 use super::reads::{Closing, Sighting};
 use super::records::{ByKey, Record, Records};
+use crate::findings::Findings;
 use crate::jobs::report;
-use crate::recorder::Findings;
 
 /// Checks that the output is complete at the end of the run. Clients end the input with *closing records*,
 /// which close the windows of all earlier records. Returns false if one of them was not sent before the read;

@@ -4,8 +4,8 @@
 use rustc_hash::FxHashMap;
 
 use super::records::{Earliest, Record};
+use crate::findings::Findings;
 use crate::jobs::{Span, report};
-use crate::recorder::Findings;
 use crate::sort::OrderBy;
 
 /// Checks the counts of one key. `records` are the records of that key, in the order in which they were sent.

@@ -39,7 +39,8 @@ use rashomon_core::{Class, History, Kind, Verdict};
 
 use crate::anomalies::wrong;
 use crate::archive::Archive;
-use crate::recorder::{self, Findings, Recorder, RecorderStream};
+use crate::findings::Findings;
+use crate::recorder::{self, Recorder, RecorderStream};
 use crate::undecided::Undecided;
 use crate::{Budget, Checker, StreamingChecker};
 use reads::Reads;

@@ -10,8 +10,8 @@ use rustc_hash::FxHashMap;
 use serde::Deserialize;
 
 use crate::describe::returned;
+use crate::findings::Findings;
 use crate::jobs::{Span, report};
-use crate::recorder::Findings;
 
 #[derive(Deserialize)]
 struct Question {

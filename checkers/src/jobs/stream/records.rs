@@ -7,8 +7,8 @@ use rashomon_core::history::Pair;
 use rustc_hash::FxHashMap;
 
 use super::reads::{Entry, Sighting};
+use crate::findings::Findings;
 use crate::jobs::{Span, report};
-use crate::recorder::Findings;
 use crate::sort::OrderBy;
 
 /// The length of a window in event time.

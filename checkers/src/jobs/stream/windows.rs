@@ -4,8 +4,8 @@ use std::collections::BTreeMap;
 
 use super::records::{ByKey, Earliest, Record, Records};
 use crate::Budget;
+use crate::findings::Findings;
 use crate::jobs::{Span, report};
-use crate::recorder::Findings;
 use crate::sort::OrderBy;
 use crate::undecided::Undecided;
 

@@ -2,57 +2,57 @@
 
 use std::collections::BTreeSet;
 
-use rashomon_core::history::Pair;
-
 use super::{Log, add};
-use crate::anomalies::{Anomalies, impossible_read};
+use crate::findings::{Cited, Findings};
 
 /// What a successful poll asked of one log, and what it got.
 #[derive(Debug)]
-pub(super) struct Poll<'h> {
+pub(super) struct Poll {
     pub(super) from: Option<u64>,
     /// Offsets with their messages.
     pub(super) entries: Vec<(u64, u64)>,
-    pub(super) pair: Pair<'h>,
+    pub(super) op: Cited,
 }
 
-impl Log<'_> {
+impl Log {
     /// Finds offsets with two messages, messages that were not sent, and gaps.
-    pub(super) fn check_polls(&self, name: &str, anomalies: &mut Anomalies) {
-        let polled = self.polls.iter().flat_map(|poll| poll.entries.iter().map(|entry| (*entry, poll.pair)));
-        for ((offset, message), pair) in self.acknowledged.iter().copied().chain(polled) {
+    pub(super) fn check_polls(&self, name: &str, findings: &mut Findings) {
+        let polled = self.polls.iter().flat_map(|poll| poll.entries.iter().map(|entry| (*entry, poll.op)));
+        for ((offset, message), op) in
+            self.acknowledged.iter().map(|send| (send.entry, send.op)).chain(polled)
+        {
             let (first, shown_by) = self.messages[&offset];
             if first != message {
-                add(anomalies, "inconsistent-offsets", name, [shown_by, pair], |[one, two]| {
+                add(findings, "inconsistent-offsets", name, [shown_by, op], |[one, two]| {
                     format!(
                         "{first} and {message} both have the offset {offset} of {name} (ops {one} and {two})"
                     )
                 });
             }
             let send = self.sends.get(&message);
-            if send.is_none_or(|send| impossible_read(&pair, send).is_some()) {
-                add(anomalies, "garbage-read", name, [*send.unwrap_or(&pair), pair], |[_, op]| {
+            if send.is_none_or(|send| send.index() > op.completed()) {
+                add(findings, "garbage-read", name, [*send.unwrap_or(&op), op], |[_, poll]| {
                     format!(
-                        "a poll (op {op}) returned {message} from {name}, but no send can have put it there"
+                        "a poll (op {poll}) returned {message} from {name}, but no send can have put it there"
                     )
                 });
             }
         }
-        for Poll { from, entries, pair } in &self.polls {
+        for Poll { from, entries, op } in &self.polls {
             let mut next = *from;
             for (offset, _) in entries {
                 let Some(next) = next.replace(offset.saturating_add(1)) else { continue };
                 if *offset < next {
-                    add(anomalies, "nonmonotonic-poll", name, [*pair; 2], |[op, _]| {
+                    add(findings, "nonmonotonic-poll", name, [*op; 2], |[poll, _]| {
                         format!(
-                            "the poll of op {op} returned the offset {offset} of {name} where {next} or more was due"
+                            "the poll of op {poll} returned the offset {offset} of {name} where {next} or more was due"
                         )
                     });
                 } else if let Some((skipped, (message, shown_by))) = self.messages.range(next..*offset).next()
                 {
-                    add(anomalies, "poll-skip", name, [*shown_by, *pair], |[other, op]| {
+                    add(findings, "poll-skip", name, [*shown_by, *op], |[other, poll]| {
                         format!(
-                            "the poll of op {op} skipped {message}, which has the offset {skipped} of {name} (op {other})"
+                            "the poll of op {poll} skipped {message}, which has the offset {skipped} of {name} (op {other})"
                         )
                     });
                 }
@@ -63,6 +63,6 @@ impl Log<'_> {
     /// The number of acknowledged messages that no poll returned.
     pub(super) fn unseen(&self) -> usize {
         let polled: BTreeSet<_> = self.polls.iter().flat_map(|poll| &poll.entries).collect();
-        self.acknowledged.iter().filter(|(entry, _)| !polled.contains(entry)).count()
+        self.acknowledged.iter().filter(|send| !polled.contains(&send.entry)).count()
     }
 }

@@ -5,8 +5,8 @@ use rashomon_core::{Kind, Process};
 
 use super::transactions::{Entry, NONE, Transaction, Transactions};
 use crate::Budget;
+use crate::findings::{Finding, Findings};
 use crate::isolation::{self, EdgeKinds, Graph, MicroOps, Reason};
-use crate::recorder::{Finding, Findings};
 use crate::sort::OrderBy;
 use crate::undecided::Undecided;
 

@@ -5,7 +5,7 @@ use std::ops::Range;
 use rashomon_core::{Kind, Map};
 
 use super::transactions::{Entry, Message, NONE, Transactions};
-use crate::recorder::{Finding, Findings};
+use crate::findings::{Finding, Findings};
 
 /// A message at an offset.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]

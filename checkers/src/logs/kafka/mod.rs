@@ -10,7 +10,8 @@ use rashomon_core::history::Pair;
 use rashomon_core::{Cause, History, Kind, Verdict};
 
 use crate::archive::Archive;
-use crate::recorder::{self, Findings, Recorder, RecorderStream};
+use crate::findings::Findings;
+use crate::recorder::{self, Recorder, RecorderStream};
 use crate::undecided::Undecided;
 use crate::{Budget, Checker, StreamingChecker};
 use logs::Logs;

@@ -9,7 +9,7 @@ use rustc_hash::FxHashMap;
 use super::logs::{Logs, log_finding};
 use super::transactions::{Assignment, Entry, Transactions};
 use crate::Budget;
-use crate::recorder::Findings;
+use crate::findings::Findings;
 use crate::undecided::Undecided;
 
 /// The last message that a process polled or sent, with the number of the transaction.

@@ -11,7 +11,7 @@ use rashomon_core::{Kind, Op, Process, Value};
 use super::logs::log_finding;
 use super::transactions::{Transactions, offsets};
 use crate::anomalies::completed;
-use crate::recorder::Findings;
+use crate::findings::Findings;
 
 /// What the final consumers should have seen, and what they saw.
 #[derive(Debug, Default)]

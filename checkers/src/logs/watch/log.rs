@@ -7,7 +7,8 @@ use rashomon_core::{Kind, Op, Value};
 use rustc_hash::FxHashMap;
 
 use super::finding;
-use crate::recorder::{Findings, KeyTable};
+use crate::findings::Findings;
+use crate::recorder::KeyTable;
 use crate::values::{ValueId, ValueTable};
 
 /// What an event did to its key.

@@ -8,7 +8,8 @@ use rashomon_core::history::Pair;
 use rashomon_core::{History, Map, Verdict};
 
 use crate::archive::Archive;
-use crate::recorder::{self, Finding, Findings, Recorder, RecorderStream};
+use crate::findings::{Finding, Findings};
+use crate::recorder::{self, Recorder, RecorderStream};
 use crate::sort::OrderBy;
 use crate::undecided::Undecided;
 use crate::{Budget, Checker, StreamingChecker};

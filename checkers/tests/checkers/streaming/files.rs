@@ -13,7 +13,7 @@ use rashomon_core::history::HEADER;
 use rashomon_core::{Anomaly, History, HistoryError, Kind, Map, Op, Seed, Time, Verdict};
 
 fn streamed(format: Format, text: &str, checker: &'static str) -> Result<StreamedVerdict, String> {
-    let checker = checker_for(Preview { format, checker: Some(checker) }, &Question::default()).unwrap();
+    let checker = checker_for(Preview::new(format, Some(checker)), &Question::default()).unwrap();
     let streamed = check_stream(&text.as_bytes(), format, checker.as_ref(), &Budget::unlimited());
     streamed
         .map(|streamed| streamed.expect("this checker can check while it reads"))
@@ -82,10 +82,8 @@ fn if_one_op_has_a_process_all_ops_need_one() {
         (format!("{named}{nameless}"), Some("line 3: the op has no :process")),
         (format!("{nameless}{named}"), Some("line 1: the op has no :process")),
     ] {
-        let checker = checker_for(
-            Preview { format: Format::JepsenEdn, checker: Some("linearizable-register") },
-            &Question::default(),
-        );
+        let checker =
+            checker_for(Preview::new(Format::JepsenEdn, Some("linearizable-register")), &Question::default());
         let source = text.as_bytes();
         let result =
             check_stream(&source, Format::JepsenEdn, checker.unwrap().as_ref(), &Budget::unlimited());
@@ -153,10 +151,8 @@ fn a_file_that_cannot_be_read_to_its_end_has_no_verdict() {
     let lines = history.ops().iter().map(|op| serde_json::to_string(op).unwrap() + "\n");
     let text = format!("{HEADER}\n{}", lines.collect::<String>());
     for length in [40, 1_000, 200_000, text.len() - 7, text.len()] {
-        let checker = checker_for(
-            Preview { format: Format::Jsonl, checker: Some("linearizable-register") },
-            &Question::default(),
-        );
+        let checker =
+            checker_for(Preview::new(Format::Jsonl, Some("linearizable-register")), &Question::default());
         let file = Failing(text[..length].to_owned());
         let result = check_stream(&file, Format::Jsonl, checker.unwrap().as_ref(), &Budget::unlimited());
         let error = result.unwrap_err();

@@ -29,7 +29,8 @@ fn question(checker: &str) -> Question {
 }
 
 fn streamed(format: Format, text: &str, checker: &str) -> (Verdict, History) {
-    let checker = checker_for(Preview { format, checker: None }, &question(checker)).unwrap();
+    let preview = Preview { has_transfer_ids: text.contains("amount"), ..Preview::new(format, None) };
+    let checker = checker_for(preview, &question(checker)).unwrap();
     let streamed = check_stream(&text.as_bytes(), format, checker.as_ref(), &Budget::unlimited());
     let streamed = streamed.unwrap().expect("this checker can check while it reads");
     (streamed.verdict, streamed.excerpt)
@@ -59,8 +60,7 @@ fn every_violation_is_found_as_in_the_whole_history() {
             let ops: Vec<Op> = subject.generate(clients, violation).collect();
             let history = History::new(ops).unwrap();
             for (format, text) in texts(&history) {
-                let checker =
-                    checker_for(Preview { format, checker: None }, &question(subject.name())).unwrap();
+                let checker = checker_for(Preview::new(format, None), &question(subject.name())).unwrap();
                 if checker.streaming().is_none() {
                     continue;
                 }
@@ -88,7 +88,7 @@ fn the_start_of_a_file_suggests_a_checker() {
             let checker = find(subject.name()).map(|entry| entry.name);
             assert_eq!(
                 preview(format, &text[..20_000], false),
-                Start::Streamable(Preview { format, checker }),
+                Start::Streamable(Preview::new(format, checker)),
                 "{subject}"
             );
         }
@@ -120,8 +120,7 @@ fn time_that_runs_out_while_a_file_is_read_is_unknown() {
         let clients = HistoryConfig { operations: 2_000, clients: 6, open_per_mille: 0, seed: Seed(1) };
         let history = clients.history(subject, None);
         for (format, text) in texts(&history) {
-            let checker =
-                checker_for(Preview { format, checker: Some(subject.name()) }, &Question::default());
+            let checker = checker_for(Preview::new(format, Some(subject.name())), &Question::default());
             let checker = checker.unwrap();
             let file = File { text: &text, is_read: Cell::new(false) };
             // Each checker has its own tests for the time after reading.

@@ -59,10 +59,10 @@ pub(crate) fn run(arguments: &ConvertArguments) -> Result<Exit, CommandError> {
     let mut output = OutputFile::create(arguments.out.as_deref(), input.as_deref())?;
     let bar = progress::spinner("{spinner} {wide_msg} {bytes} {elapsed}");
     progress::describe(&bar, &format!("{source}: reading"));
-    let recording =
-        Content::open(source, &bar).and_then(|content| history::read(&content, arguments.format, &bar));
+    let reading = Content::open(source, &bar)
+        .and_then(|content| history::read(&content, arguments.format, usize::MAX, &bar));
     bar.finish_and_clear();
-    let recording = recording.map_err(|failure| failure.of(source))?;
+    let recording = reading.map_err(|failure| failure.of(source))?.unlimited();
     match convert(&recording, arguments.to, &mut output) {
         Ok((_, notes)) => {
             output.finish(Ok(()))?;

@@ -9,11 +9,13 @@ use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
 use indicatif::ProgressBar;
-use rashomon_checkers::formats::{self, CobraLog, Format, HistorySource, Preview, Recording, Start};
+use rashomon_checkers::formats::{self, CobraLog, Format, HistorySource, Preview, Reading, Start};
 use rashomon_checkers::{
-    Budget, CheckError, Question, StreamedVerdict, check_stream, checker_for, suggest_initial,
+    Budget, CheckError, Checker, KeyByKey, Question, StreamedVerdict, check_stream, checker_for,
+    suggest_initial,
 };
 use rashomon_core::{Cause, HistoryError, Origin, Validity, text};
+use rashomon_verdict::check::is_by_key;
 use serde_json::{Value, json};
 
 use super::compressed::{decompressed, is_compressed};
@@ -111,9 +113,19 @@ impl From<io::Error> for InputFailure {
 /// first. The format and the checker must support that.
 const LARGE: u64 = 8 << 20;
 
-/// The streaming threshold for transaction histories when a report is requested. It is higher because only an
-/// in-memory history gets charts.
-const LARGE_FOR_REPORT: u64 = 64 << 20;
+/// The same if that loses something: only a history in memory gets charts, and statistics of all its keys.
+const VERY_LARGE: u64 = 64 << 20;
+
+/// Why a file may have to be checked while it is read.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Streaming {
+    /// That is faster.
+    IfLarge,
+    /// The same, but a report needs the history.
+    IfLargeForReport,
+    /// It does not fit into memory.
+    Needed,
+}
 
 /// How many bytes at the start of a file are read first, to detect its format and choose a checker.
 const PREVIEW: usize = 1 << 17;
@@ -195,13 +207,14 @@ fn nameless_file(folder: &Path) -> io::Result<File> {
     Ok(file)
 }
 
-/// Reads a history; `bar` shows the progress.
+/// Reads a history into at most about so many `bytes` of memory; `bar` shows the progress.
 pub(crate) fn read(
     content: &Content,
     format: Option<Format>,
+    bytes: usize,
     bar: &ProgressBar,
-) -> Result<Recording, InputFailure> {
-    let bytes: Box<dyn Read + '_> = match content {
+) -> Result<Reading, InputFailure> {
+    let text: Box<dyn Read + '_> = match content {
         Content::Memory(bytes) => Box::new(Cursor::new(bytes)),
         Content::File { path, size, .. } => {
             bar.reset();
@@ -209,22 +222,26 @@ pub(crate) fn read(
             Box::new(File::open(path)?)
         }
         Content::CobraLogs(folder) if format.is_none_or(|format| format == Format::Cobra) => {
-            return read_cobra_logs(folder);
+            return read_cobra_logs(folder, bytes);
         }
         Content::CobraLogs(_) => {
             return Err(InputFailure::input("this folder contains logs of Cobra, in the format cobra"));
         }
     };
-    let reader = BufReader::with_capacity(1 << 18, bar.wrap_read(bytes));
-    Ok(formats::read_from(reader, format)?)
+    let reader = BufReader::with_capacity(1 << 18, bar.wrap_read(text));
+    Ok(formats::read_within(reader, format, bytes)?)
 }
 
-fn read_cobra_logs(folder: &Path) -> Result<Recording, InputFailure> {
-    let (mut logs, mut skipped) = (Vec::new(), 0);
+fn read_cobra_logs(folder: &Path, bytes: usize) -> Result<Reading, InputFailure> {
+    let (mut logs, mut skipped, mut size) = (Vec::new(), 0, 0);
     for entry in std::fs::read_dir(folder)? {
         let path = entry?.path();
         skipped += usize::from(has_extension(&path, &["debug", "error"]));
         if path.is_file() && has_extension(&path, &["log"]) {
+            size += path.metadata()?.len();
+            if !formats::cobra_fits(size, bytes) {
+                return Ok(Reading::TooLarge(Format::Cobra));
+            }
             let name = path.file_name().unwrap_or_default().to_string_lossy().into_owned();
             logs.push((name, std::fs::read(&path)?));
         }
@@ -239,7 +256,7 @@ fn read_cobra_logs(folder: &Path) -> Result<Recording, InputFailure> {
     if skipped > 0 {
         recording.notes.push(format!("{skipped} files beside the logs were skipped: .debug and .error"));
     }
-    Ok(recording)
+    Ok(Reading::Whole(Box::new(recording), bytes))
 }
 
 /// A file that advances a progress bar as it is read.
@@ -309,23 +326,30 @@ pub(crate) fn check_large(
     content: &Content,
     format: Option<Format>,
     question: &Question,
-    has_report: bool,
+    streaming: Streaming,
     budget: &Budget<'_>,
     bar: &ProgressBar,
 ) -> Result<Option<(StreamedVerdict, Duration)>, InputFailure> {
     let Content::File { path, size, .. } = content else { return Ok(None) };
-    if *size < if has_report { LARGE_FOR_REPORT } else { LARGE } {
+    let is_very_large = *size >= VERY_LARGE || streaming == Streaming::Needed;
+    if !is_very_large && (*size < LARGE || streaming == Streaming::IfLargeForReport) {
         return Ok(None);
     }
     let Some(preview) = preview(path, format, question.checker.is_some())? else { return Ok(None) };
     let format = preview.format;
     let checker = checker_for(preview, question)?;
-    if has_report && !["list-append", "rw-register"].contains(&checker.name()) {
+    if streaming == Streaming::IfLargeForReport && !["list-append", "rw-register"].contains(&checker.name()) {
         return Ok(None);
     }
     let (started, reading) = (Instant::now(), Cell::default());
     let file = FileSource { path, size: *size, name: source.to_string(), bar, started, reading };
-    let streamed = match check_stream(&file, format, checker.as_ref(), budget) {
+    let check = |checker: &dyn Checker| {
+        if is_very_large && checker.streaming().is_none() && is_by_key(checker.name()) {
+            return check_stream(&file, format, &KeyByKey(checker), budget);
+        }
+        check_stream(&file, format, checker, budget)
+    };
+    let streamed = match check(checker.as_ref()) {
         // The reader of a whole file of Jepsen's infers what its events lack, such as invocations.
         Err(HistoryError::Malformed { .. }) if format != Format::Jsonl => None,
         streamed => streamed?,
@@ -344,7 +368,7 @@ pub(crate) fn check_large(
     };
     streamed.verdict = suggest_initial(streamed.verdict, question, &streamed.excerpt, |question| {
         let checker = checker_for(preview, question).ok()?;
-        Some(check_stream(&file, format, checker.as_ref(), budget).ok()??.verdict)
+        Some(check(checker.as_ref()).ok()??.verdict)
     });
     Ok(Some((streamed, reading)))
 }

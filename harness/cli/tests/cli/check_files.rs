@@ -149,3 +149,25 @@ fn a_refusal_names_its_cause() {
         run(&folder, arguments).exits(254).logs(cause);
     }
 }
+
+#[test]
+fn a_history_beyond_the_memory_budget_is_checked_in_parts_or_is_unknown() {
+    let folder = tempfile::tempdir().unwrap();
+    let budget = "--budget-memory 3MB";
+    for kind in ["set", "counter", "bank"] {
+        run(&folder, &format!("generate {kind} --ops 20000 --out {kind}.jsonl")).exits(0);
+        run(&folder, &format!("check {kind}.jsonl --model {kind} {budget}")).exits(0);
+    }
+    run(&folder, "generate set --ops 20000 --violation garbage --out wrong.jsonl").exits(0);
+    run(&folder, &format!("check wrong.jsonl --model set {budget} --report wrong.html")).exits(1);
+
+    run(&folder, "generate register --ops 20000 --out register.jsonl").exits(0);
+    run(&folder, "generate rw-register --ops 20000 --out rw.jsonl").exits(0);
+    run(&folder, "convert rw.jsonl --to plume --out rw.txt").exits(0);
+    write(&folder.path().join("register.txt"), VALID.repeat(10_000));
+    for file in ["register.jsonl --model sequential", "register.txt", "rw.txt"] {
+        run(&folder, &format!("check {file}")).exits(0);
+        let checked = run(&folder, &format!("check {file} {budget}"));
+        checked.exits(2).prints("memory budget exhausted").prints("`--budget-memory 12MB`");
+    }
+}

@@ -152,6 +152,14 @@ mod tests {
     use rashomon_core::generator::{Mix, MixOption};
 
     #[test]
+    fn no_checker_of_a_workload_needs_the_whole_history_in_memory() {
+        for name in rashomon_workloads::all().iter().flat_map(|workload| workload.checkers) {
+            let entry = rashomon_checkers::registry::find(name).unwrap();
+            assert!(entry.is_by_key || entry.checker(None).streaming().is_some(), "{name}");
+        }
+    }
+
+    #[test]
     fn extensions_have_unique_names_and_are_added_once() {
         let system = |name| {
             let entry = super::system("echo").unwrap();

@@ -6,6 +6,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use rashomon_checkers::fault_span;
 use rashomon_checkers::registry::find;
 use rashomon_core::{Anomaly, Cause, History, Kind, Map, Op, Process, Validity, Value, Verdict};
 
@@ -87,14 +88,17 @@ impl Triage<'_> {
     fn check_again(&self, checker: &str, found: &mut Vec<Occurrence>) -> Result<(), String> {
         let mut parts: BTreeMap<_, Vec<Op>> = BTreeMap::new();
         let is_by_key = is_by_key(checker);
-        // A checker of the whole history may allow some results only after a fault.
+        // A checker may allow some results only after a fault.
+        let faults: Vec<&Op> = fault_span(self.history.ops()).filter(|_| is_by_key).collect();
         for op in self.history.ops().iter().filter(|op| !is_by_key || op.process != Process::Nemesis) {
             let key = if is_by_key { op.key.as_ref() } else { None };
             parts.entry(key).or_default().push(op.clone());
         }
         let mut again = Vec::new();
         let mut result = Ok(());
-        for part in parts.into_values() {
+        for mut part in parts.into_values() {
+            part.extend(faults.iter().copied().cloned());
+            part.sort_by_key(|op| op.index);
             result = result.and(self.check_part(checker, part, &mut again));
         }
         if again.is_empty() {

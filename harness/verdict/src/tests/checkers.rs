@@ -4,7 +4,7 @@ use rashomon_checkers::formats::{Format, read};
 use rashomon_checkers::registry::ExternalChecker;
 use rashomon_checkers::{Budget, Checker};
 use rashomon_core::figure::Figures;
-use rashomon_core::{History, Validity};
+use rashomon_core::History;
 use serde_json::{Value, json};
 
 use super::*;
@@ -128,10 +128,14 @@ fn a_stored_result_of_the_users_checks_counts_until_the_check_runs_again() {
 }
 
 #[test]
-fn a_long_history_is_unknown_to_a_checker_that_cannot_stream() {
-    let run = checked(Facts::default(), &[OWN], Limits { in_memory: 0, ..Limits::default() });
-    let results: Vec<Validity> = run.verdicts.iter().map(|row| row.valid).collect();
-    assert_eq!(results, [Valid, Unknown]);
+fn a_checker_that_cannot_stream_gets_a_long_history_if_that_fits_into_memory() {
+    let last_row = |bytes| {
+        let limits = Limits { in_memory: 0, bytes, ..Limits::default() };
+        checked(Facts::default(), &[OWN], limits).verdicts.pop().unwrap()
+    };
+    assert_eq!(last_row(1 << 20), Verdict::valid("mine", "checked now"));
+    let row = last_row(100);
+    assert_eq!((row.valid, row.summary.as_str()), (Unknown, "memory budget exhausted"));
 }
 
 #[test]

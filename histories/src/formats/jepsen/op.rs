@@ -10,6 +10,7 @@ use serde_json::{Deserializer, json};
 use super::values::{TUPLE, extend_short_reads, is_transaction};
 use crate::formats::edn::{Edn, EdnError, EdnReader};
 use crate::formats::unknown_fields::{Candidates, FieldCounts};
+use crate::memory::{Allowance, event_bytes};
 use crate::scan::Notation;
 
 /// The fields of an op.
@@ -180,6 +181,13 @@ pub(super) enum ProcessField {
 }
 
 impl Entry {
+    /// Fails if no memory is left for it.
+    pub(super) fn within(self, allowance: &Allowance) -> Result<Entry, HistoryError> {
+        let bytes = size_of::<Entry>() + event_bytes(&self.op);
+        allowance.spend(bytes).map_err(|reason| HistoryError::at(self.line, reason))?;
+        Ok(self)
+    }
+
     pub(super) fn is_client(&self) -> bool {
         self.op.process != Process::Nemesis
     }

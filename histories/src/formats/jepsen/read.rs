@@ -9,17 +9,22 @@ use super::{Entry, OpParser, OpReader, invocations, text, values};
 use crate::formats::source::read_text;
 use crate::formats::unknown_fields::doubt;
 use crate::formats::{Format, Recording};
+use crate::memory::Allowance;
 use crate::scan::Notation;
 
 /// Reads a history in one of the formats of Jepsen, which Porcupine's test data also has.
-pub(in crate::formats) fn read(source: impl BufRead, format: Format) -> Result<Recording, HistoryError> {
+pub(in crate::formats) fn read(
+    source: impl BufRead,
+    format: Format,
+    allowance: &Allowance,
+) -> Result<Recording, HistoryError> {
     let notation = if format == Format::JepsenJson { Notation::Json } else { Notation::Edn };
     let (mut parser, mut notes) = (OpParser::new(notation), Vec::new());
     let (mut entries, numbers) = match format {
         Format::JepsenText | Format::JepsenLog | Format::PorcupineEtcd => {
-            text::read(source, format, &mut notes)?
+            text::read(source, format, &mut notes, allowance)?
         }
-        _ => read_maps(&read_text(source)?, notation, &mut parser)?,
+        _ => read_maps(&read_text(allowance.charge(source, 1))?, notation, &mut parser, allowance)?,
     };
     if !entries.iter().filter_map(|entry| entry.index).is_sorted_by(|one, next| one < next) {
         notes.push("the indices of the ops do not grow, and were ignored".to_owned());
@@ -44,11 +49,12 @@ fn read_maps(
     text: &str,
     notation: Notation,
     parser: &mut OpParser,
+    allowance: &Allowance,
 ) -> Result<(Vec<Entry>, LongNumbers), HistoryError> {
     let mut reader = OpReader::new(text, notation);
     let mut entries = Vec::new();
     while let Some((line, fields)) = reader.next_op()? {
-        entries.push(parser.entry(fields, line, entries.len())?);
+        entries.push(parser.entry(fields, line, entries.len())?.within(allowance)?);
     }
     Ok((entries, reader.numbers))
 }

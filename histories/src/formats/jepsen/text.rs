@@ -12,6 +12,7 @@ use crate::formats::Format;
 use crate::formats::edn::{Edn, EdnReader};
 use crate::formats::format::counted;
 use crate::formats::source::read_lines;
+use crate::memory::Allowance;
 use crate::scan::Notation;
 
 /// The loggers whose messages are ops, in older and newer versions of Jepsen.
@@ -80,6 +81,7 @@ pub(super) fn read(
     mut source: impl BufRead,
     format: Format,
     notes: &mut Vec<String>,
+    allowance: &Allowance,
 ) -> Result<(Vec<Entry>, LongNumbers), HistoryError> {
     let mut numbers = LongNumbers::default();
     let (mut entries, mut skipped, mut is_final) = (Vec::<Entry>::new(), 0, false);
@@ -95,7 +97,8 @@ pub(super) fn read(
             logged_op(line)
         };
         if let Some(op) = op {
-            entries.push(Entry { is_final, ..entry(op, format, number, entries.len(), &mut numbers)? });
+            let entry = entry(op, format, number, entries.len(), &mut numbers)?;
+            entries.push(Entry { is_final, ..entry }.within(allowance)?);
         } else if !line.is_empty() {
             // An error is printed as it is, with its line breaks.
             if format == Format::JepsenText && entries.last().is_none_or(|last| last.op.error.is_none()) {

@@ -189,7 +189,10 @@ impl Page {
             self.coverage(&verdict.coverage, is_minimal(shown));
         }
         self.blank();
-        self.totals(&verdict.totals, &verdict.ended.to_string());
+        // A history that does not fit into memory has not been counted.
+        if verdict.totals.ops > 0 || verdict.ended != Ended::Recorded {
+            self.totals(&verdict.totals, &verdict.ended.to_string());
+        }
     }
 
     pub(super) fn seeded_bugs(&mut self, verdict: &RunVerdict) {

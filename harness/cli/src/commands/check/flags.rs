@@ -98,8 +98,8 @@ pub(crate) struct CheckArguments {
     /// little time is left, the report shows only the operations around anomalies.
     #[arg(long, value_name = "TIME", default_value = "60s", value_parser = rashomon_plan::parse_time)]
     pub(crate) budget: Duration,
-    /// The memory limit for checking, such as `512MB` or `4GB`; beyond it the verdict is `unknown`. A number
-    /// without a unit means megabytes.
+    /// The memory limit for reading and checking, such as `512MB` or `4GB`; beyond it the verdict is
+    /// `unknown`. A number without a unit means megabytes.
     #[arg(long, value_name = "SIZE", default_value = "2GB", value_parser = size)]
     pub(crate) budget_memory: usize,
     /// Write a report, with a drawing of the violation, to this HTML file. For several histories: a page

@@ -11,10 +11,10 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
 use indicatif::ProgressBar;
-use rashomon_checkers::formats::{EventCounts, Format, Recording};
+use rashomon_checkers::formats::{EventCounts, Format, Reading, Recording};
 use rashomon_checkers::isolation::Level;
 use rashomon_checkers::{
-    Budget, Question, StreamedVerdict, assumptions, excerpt, isolation, suggest_initial,
+    Budget, Question, StreamedVerdict, assumptions, excerpt, isolation, out_of_memory, suggest_initial,
 };
 use rashomon_core::{Cause, History, Origin, Time, Validity, Verdict};
 use rashomon_live::command::Task;
@@ -24,7 +24,7 @@ use rashomon_verdict::{Threads, judge_history};
 
 use self::flags::{CheckArguments, EventOrder, Nil};
 use crate::exit::{CommandError, Exit, fail};
-use crate::input::history::{self, Content, InputFailure, Source};
+use crate::input::history::{self, Content, InputFailure, Source, Streaming};
 use crate::input::plan::{program, quoted};
 use crate::input::stores;
 use crate::output::{destination, ending, progress};
@@ -232,22 +232,29 @@ fn check_history(
 ) -> Result<Checked, InputFailure> {
     let Input { source, content, opening, place, bar } = input;
     let (question, note) = with_test_options(question, source);
-    let timer = Timer::start(arguments.budget);
-    let has_report = arguments.report.is_some();
-    let large = timer.with_budget(arguments.budget_memory, |budget| {
+    let started = Instant::now();
+    let stream = |streaming| -> Result<Option<Checked>, InputFailure> {
         if arguments.model_command.is_some() {
             return Ok(None);
         }
-        history::check_large(source, content, arguments.format, &question, has_report, budget, bar)
-    })?;
-    let large = large.and_then(|(streamed, reading)| Some((in_order(streamed, arguments)?, reading)));
-    let mut checked = if let Some((streamed, reading)) = large {
-        checked_stream(arguments, &timer, streamed, *opening, reading)
-    } else {
-        let recording = history::read(content, arguments.format, bar)?;
-        let reading = *opening + timer.started.elapsed();
-        progress::describe(bar, &format!("{place}{source}: checking"));
-        checked_recording(arguments, &question, recording, reading)?
+        let timer = Timer::start(arguments.budget);
+        let large = timer.with_budget(arguments.budget_memory, |budget| {
+            history::check_large(source, content, arguments.format, &question, streaming, budget, bar)
+        })?;
+        let large = large.and_then(|(streamed, reading)| Some((in_order(streamed, arguments)?, reading)));
+        Ok(large.map(|(streamed, reading)| checked_stream(arguments, &timer, streamed, *opening, reading)))
+    };
+    let streaming = if arguments.report.is_some() { Streaming::IfLargeForReport } else { Streaming::IfLarge };
+    let mut checked = match stream(streaming)? {
+        Some(checked) => checked,
+        None => match history::read(content, arguments.format, arguments.budget_memory, bar)? {
+            Reading::Whole(recording, bytes) => {
+                progress::describe(bar, &format!("{place}{source}: checking"));
+                checked_recording(arguments, &question, *recording, bytes, *opening + started.elapsed())?
+            }
+            Reading::TooLarge(format) => stream(Streaming::Needed)?
+                .unwrap_or_else(|| too_large(&question, format, *opening + started.elapsed())),
+        },
     };
     let assumed = assumptions(checked.format, &checked.verdict.checkers[0], &question);
     checked.notes.extend(note.into_iter().chain(unit_of_times(&checked.verdict.totals)));
@@ -292,16 +299,37 @@ fn unit_of_times(totals: &Totals) -> Option<String> {
     })
 }
 
+/// The result for a history that cannot be checked while it is read, and does not fit into memory.
+fn too_large(question: &Question, format: Format, reading: Duration) -> Checked {
+    let mut verdict =
+        judge_history(out_of_memory(question.checker.as_deref().unwrap_or("none")), Totals::default());
+    // The history was not counted, so it only seems empty.
+    verdict.problems.clear();
+    Checked {
+        history: History::default(),
+        folder: None,
+        left_out: 0,
+        format,
+        notes: Vec::new(),
+        verdict,
+        levels: None,
+        exhausted: Some(Exhausted::Memory),
+        reading,
+        checking: Duration::ZERO,
+    }
+}
+
+/// Checks a history in memory, with the `bytes` that it has left of the budget.
 fn checked_recording(
     arguments: &CheckArguments,
     question: &Question,
     mut recording: Recording,
+    bytes: usize,
     reading: Duration,
 ) -> Result<Checked, InputFailure> {
     let timer = Timer::start(arguments.budget);
-    let verdict = timer.with_budget(arguments.budget_memory, |budget| {
-        check_in_order(&mut recording, arguments, question, budget)
-    })?;
+    let verdict =
+        timer.with_budget(bytes, |budget| check_in_order(&mut recording, arguments, question, budget))?;
     let checking = timer.started.elapsed();
     let Recording { mut history, format, mut notes, left_out, has_times, .. } = recording;
     // The other formats leave out the same of every file, and have a note on that.

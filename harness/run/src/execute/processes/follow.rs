@@ -6,6 +6,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
 use std::thread;
 use std::time::{Duration, Instant};
 
+use rashomon_checkers::fault_span;
 use rashomon_checkers::isolation::Level;
 use rashomon_checkers::registry::{find, is_builtin};
 use rashomon_core::{History, Op, Process, Time, Validity, Verdict};
@@ -217,24 +218,27 @@ struct Window {
 /// `10`.
 type Key = (usize, Option<String>);
 
-fn key(op: &Op) -> Key {
-    (op.key.as_ref().map_or(0, String::len), op.key.clone())
+/// `None` for an event of the nemesis.
+fn key(op: &Op) -> Option<Key> {
+    (op.process != Process::Nemesis).then(|| (op.key.as_ref().map_or(0, String::len), op.key.clone()))
 }
 
 impl Window {
     fn extend(&mut self, events: impl Iterator<Item = Op>) {
         let is_known = |key: Key| !self.forgotten.contains(&key) && Some(key) > self.horizon;
-        self.ops.extend(events.filter(|op| is_known(key(op))));
+        self.ops.extend(events.filter(|op| key(op).is_none_or(is_known)));
     }
 
     /// Forgets the keys that have no event in the newer half of the window; the workload has usually stopped
     /// using them. Forgets all keys if that frees too little space.
     fn forget_keys(&mut self) {
         let mut ops = std::mem::take(&mut self.ops);
-        // From now on only checkers of single keys run, and they ignore faults.
-        ops.retain(|op| op.process != Process::Nemesis);
-        let recent: BTreeSet<Key> = ops[ops.len() / 2..].iter().map(key).collect();
-        self.forgotten.extend(ops.extract_if(.., |op| !recent.contains(&key(op))).map(|op| key(&op)));
+        // From now on only checkers of single keys run.
+        let faults: Vec<u64> = fault_span(&ops).map(|op| op.index).collect();
+        ops.retain(|op| op.process != Process::Nemesis || faults.contains(&op.index));
+        let recent: BTreeSet<Key> = ops[ops.len() / 2..].iter().filter_map(key).collect();
+        self.forgotten.extend(ops.iter().filter_map(key).filter(|key| !recent.contains(key)));
+        ops.retain(|op| key(op).is_none_or(|key| recent.contains(&key)));
         if ops.len() > MAX_EVENTS * 3 / 4 {
             self.forgotten.extend(recent);
         }
