@@ -9,6 +9,7 @@ pub mod files;
 mod journal;
 pub mod kv;
 pub mod ledger;
+mod memory;
 mod summary;
 pub mod testing;
 mod timing;
@@ -18,6 +19,7 @@ pub use attempts::{Attempt, Attempts, EpochId};
 pub use channel::{Channel, Frame};
 pub use detector::FailureDetector;
 pub use journal::{Journal, Journaled};
+pub use memory::{is_full, remember};
 pub use summary::{RecentKeys, brief, few, few_entries};
 pub use timing::{ELECTION_MAX, ELECTION_MIN, HEARTBEAT, Timing};
 
@@ -47,19 +49,6 @@ macro_rules! debug_as_display {
             }
         })*
     };
-}
-
-/// Maximum number of entries in a map of an invariant. It bounds memory in long runs, and is far more than
-/// can matter at one time.
-const REMEMBERED: usize = 1 << 17;
-
-/// Returns the entry for `key`, and inserts `value()` if there is none. A full map first drops its lowest
-/// key, which bounds the memory of an invariant.
-pub fn remember<K: Ord, V>(map: &mut BTreeMap<K, V>, key: K, value: impl FnOnce() -> V) -> &mut V {
-    if map.len() >= REMEMBERED {
-        map.pop_first();
-    }
-    map.entry(key).or_insert_with(value)
 }
 
 /// How many equal parts of a ring the report shows.

@@ -7,7 +7,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use rashomon_core::{Invariant, NodeId, Time};
-use rashomon_kit::{Claims, remember};
+use rashomon_kit::{Claims, is_full, remember};
 
 use super::protocol::{Probe, Value};
 use crate::paxos::Ballot;
@@ -225,7 +225,7 @@ fn answers_survive() -> Invariant<Probe> {
         move |at, node, probe| {
             let due = claims.due(node, at);
             let known = |(key, ballot): &&(String, Ballot)| {
-                answered.get(&(node, key.clone())).is_some_and(|highest| highest >= ballot)
+                answered.get(&(node, key.clone())).map_or(is_full(&answered), |highest| highest >= ballot)
             };
             let has_started = matches!(probe, Probe::Restore { .. } | Probe::Boot);
             if let Some((key, ballot)) = due.iter().find(|claim| !has_started && !known(claim)) {

@@ -40,6 +40,8 @@ pub(super) struct Tree {
     /// The children of each path that has had any, by the [name of their list](list_of).
     lists: BTreeMap<String, Children>,
     sessions: BTreeSet<SessionId>,
+    /// The paths at which each session has created ephemeral nodes. They may have been deleted since.
+    ephemerals: BTreeMap<SessionId, BTreeSet<String>>,
     /// How many nodes were created: the number of the next sequential one.
     created: u64,
     /// The last transaction that it contains.
@@ -142,6 +144,9 @@ impl Tree {
     /// Sets or deletes a node. Returns the list of its parent's children, if that changes.
     fn put(&mut self, path: &str, node: Option<Znode>) -> Option<String> {
         let exists = node.is_some();
+        if let Some(owner) = node.as_ref().and_then(|node| node.owner) {
+            self.ephemerals.entry(owner).or_default().insert(path.to_owned());
+        }
         self.places.insert(path.to_owned(), Place { modified: self.zxid, node });
         let (parent, name) = path.rsplit_once('/')?;
         let list = self.lists.entry(list_of(parent)).or_default();
@@ -158,9 +163,8 @@ impl Tree {
         if !self.sessions.remove(&session) {
             return Vec::new();
         }
-        let is_owned = |place: &Place| place.node.as_ref().is_some_and(|node| node.owner == Some(session));
-        let owned = self.places.iter().filter(|(_, place)| is_owned(place));
-        let mut changed: Vec<String> = owned.map(|(path, _)| path.clone()).collect();
+        let mut changed = Vec::from_iter(self.ephemerals.remove(&session).unwrap_or_default());
+        changed.retain(|path| self.node(path).is_some_and(|node| node.owner == Some(session)));
         for path in changed.clone() {
             changed.extend(self.put(&path, None));
         }

@@ -4,6 +4,7 @@ mod scenario;
 
 use rashomon_core::{Invariant, NodeId, StateView, Time};
 
+pub use crate::memory::with_short_memory;
 pub use scenario::Scenario;
 
 /// The names of the invariants that are violated if this is the status of the nodes after all faults.

@@ -25,8 +25,8 @@ pub(super) fn is_too_large(payload: &Payload) -> bool {
 #[derive(Debug, Default)]
 pub(super) struct Log {
     entries: Vec<Entry>,
-    /// The last request of each producer, with the offset of its record (KIP-98).
-    producers: BTreeMap<ProducerId, (Origin, Offset)>,
+    /// The offsets of each producer's records. The last one shows whether a request is repeated (KIP-98).
+    producers: BTreeMap<ProducerId, Vec<Offset>>,
 }
 
 impl Log {
@@ -72,8 +72,8 @@ impl Log {
     pub(super) fn append(&mut self, entries: Vec<Entry>) {
         for entry in entries {
             if let Some(origin) = &entry.origin {
-                let last = (origin.clone(), self.end().offset);
-                self.producers.insert(origin.producer.clone(), last);
+                let offset = self.end().offset;
+                self.producers.entry(origin.producer.clone()).or_default().push(offset);
             }
             self.entries.push(entry);
         }
@@ -81,24 +81,30 @@ impl Log {
 
     /// Removes the records from `to` on.
     pub(super) fn truncate(&mut self, to: Offset) {
-        let mut entries = std::mem::take(&mut self.entries);
-        entries.truncate(to.0 as usize);
-        self.producers.clear();
-        self.append(entries);
+        let kept = (to.0 as usize).min(self.entries.len());
+        for origin in self.entries.drain(kept..).filter_map(|entry| entry.origin) {
+            self.producers.entry(origin.producer).or_default().pop();
+        }
+    }
+
+    /// The requests of a producer with the offsets of their records, the latest first.
+    fn requests_of(&self, producer: &ProducerId) -> impl Iterator<Item = (&Origin, Offset)> {
+        let offsets = self.producers.get(producer).into_iter().flatten().rev();
+        offsets.filter_map(|offset| Some((self.entries[offset.0 as usize].origin.as_ref()?, *offset)))
     }
 
     /// The last request of the producer, and the offset of its record.
-    pub(super) fn last_of(&self, producer: &ProducerId) -> Option<&(Origin, Offset)> {
-        self.producers.get(producer)
+    pub(super) fn last_of(&self, producer: &ProducerId) -> Option<(&Origin, Offset)> {
+        self.requests_of(producer).next()
     }
 
     /// Whether the log has a record of this request.
     pub(super) fn has(&self, origin: &Origin) -> bool {
-        self.entries.iter().any(|entry| entry.origin.as_ref() == Some(origin))
+        self.requests_of(&origin.producer).any(|(other, _)| other == origin)
     }
 
     /// The offset of each producer's last record.
     pub(super) fn last_offsets(&self) -> impl Iterator<Item = (&ProducerId, Offset)> {
-        self.producers.iter().map(|(producer, (_, offset))| (producer, *offset))
+        self.producers.iter().filter_map(|(producer, offsets)| Some((producer, *offsets.last()?)))
     }
 }

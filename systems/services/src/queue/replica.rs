@@ -118,7 +118,7 @@ impl Replica {
     /// epoch is committed.
     pub(super) fn is_fenced(&self, origin: &Origin) -> bool {
         let last = self.log.last_of(&origin.producer);
-        last.is_some_and(|(last, offset)| origin.epoch < last.epoch && *offset < self.high_watermark)
+        last.is_some_and(|(last, offset)| origin.epoch < last.epoch && offset < self.high_watermark)
             && !self.log.has(origin)
     }
 
@@ -132,7 +132,7 @@ impl Replica {
             let is_idempotent = self.config.idempotence || self.partition == self.config.coordinator;
             if origin.epoch == last.epoch && is_idempotent {
                 if origin.sequence == last.sequence {
-                    return Some(*offset);
+                    return Some(offset);
                 }
                 if origin.sequence < last.sequence && !cx.has(REDELIVERY_APPENDED) {
                     return None;

@@ -8,7 +8,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use rashomon_core::{Invariant, NodeId, Time};
 use rashomon_kit::kv::{Digest, Fingerprint};
-use rashomon_kit::{Claims, all_equal, names, remember};
+use rashomon_kit::{Claims, all_equal, is_full, names, remember};
 
 use super::protocol::{Index, Position, Probe, Term};
 
@@ -132,7 +132,10 @@ fn votes_survive() -> Invariant<Probe> {
                 }
                 _ => {}
             }
-            match due.iter().find(|(term, leader)| votes.get(&(node, *term)) != Some(leader)) {
+            let has_voted = |(term, leader): &(Term, NodeId)| {
+                votes.get(&(node, *term)).map_or(is_full(&votes), |vote| vote == leader)
+            };
+            match due.iter().find(|claim| !has_voted(claim)) {
                 Some((term, leader)) => Err(format!(
                     "{leader} became leader of term {term} with the vote of {node}, which had not voted for it"
                 )),
