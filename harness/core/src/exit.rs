@@ -27,9 +27,6 @@ pub struct ProcessExit {
     pub has_served: bool,
     /// Whether the process had done jobs. The interpreter fills this in, since only clients see the results.
     pub jobs: JobsDone,
-    /// When the system had last served a request, at any node. The interpreter fills this in too.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub last_success: Option<Time>,
     /// Whether a fault had made one of its syncs fail.
     pub has_failed_sync: bool,
     /// Whether a fault had damaged one of its files.

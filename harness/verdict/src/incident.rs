@@ -62,6 +62,8 @@ pub enum Incident {
     LastWritesMissing { writes: String },
     /// A node lacked data for longer than `settle`, and showed it both before and afterwards.
     Reappeared { node: NodeId, missing: Duration },
+    /// The final reads of a program had too many server errors, although no fault was open.
+    FailingFinalReads { results: Tally, error: String },
     /// The nodes had agreed on all data, but their final reads did not.
     UnsteadyFinalReads,
     /// A lock that a client may still hold could not be acquired in the end.
@@ -106,6 +108,7 @@ impl Incident {
             | Incident::UnreadableAssertions { .. } => Cause::Budget,
             Incident::FailingHealthCheck { .. }
             | Incident::FailingMix { .. }
+            | Incident::FailingFinalReads { .. }
             | Incident::FailedUnderFault { .. }
             | Incident::RateLimited { .. }
             | Incident::TooFewSamples { .. }
@@ -206,6 +209,13 @@ impl fmt::Display for Incident {
                 f,
                 "inconclusive: {} of {} requests failed while no fault was active and the workload had \
                  `{mix}`, the last with: {error:.200}. {}",
+                results.errors,
+                results.total,
+                advice(*results)
+            ),
+            Incident::FailingFinalReads { results, error } => write!(
+                f,
+                "inconclusive: {} of {} final reads failed at first, the last with: {error:.200}. {}",
                 results.errors,
                 results.total,
                 advice(*results)

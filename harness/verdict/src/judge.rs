@@ -149,6 +149,10 @@ fn weigh(
         if used.tolerance.spec().allows {
             return Some(used);
         }
+        // A shell has no control run, and its user has seen which fault came before the exit.
+        if used.tolerance == ToleranceRule::LateExit && record.ended == Ended::Shell {
+            return Some(ToleratedFailure { tolerance: ToleranceRule::RestartPolicy, ..used });
+        }
         match control_run.and_then(|control_run| control::settle(&used, &symptom, &anomaly, control_run)) {
             Some(Settled::Allowed(tolerance)) => return Some(ToleratedFailure { tolerance, ..used }),
             Some(Settled::Violation { finding, needed }) => {

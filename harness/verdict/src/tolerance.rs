@@ -1,7 +1,7 @@
 //! The conditions under which a failure is tolerated.
 
 use libc::{SIGFPE, SIGILL, SIGSEGV, SIGTERM};
-use rashomon_core::{Downtime, JobsDone, ProcessExit, Time, ToleranceRule};
+use rashomon_core::{JobsDone, ProcessExit, Time, ToleranceRule};
 use rashomon_results::ToleratedFailure;
 
 use super::{Conditions, DeadlineKind, Guarantees, InjectedFault, Late, Symptom, starvation};
@@ -101,15 +101,11 @@ fn by_restart_policy(
     };
     let mut suspects = faults.iter().filter(may_have_reached).peekable();
     suspects.peek()?;
-    // The system works under a fault such as a wrong clock, so an exit may just coincide with that.
-    let is_plain_cause = |fault: &InjectedFault| {
-        let kind = fault.kind;
-        let may_break = kind.spec().downtime != Downtime::None || kind.is_link() || kind.is_connection();
-        let served_until = if may_break { fault.until } else { fault.from };
-        fault.is_just_before(exit, stalls) && exit.last_success.is_none_or(|time| time <= served_until)
-    };
+    // A process that has worked may also have ended by itself, however close a fault was.
+    let is_starting = !exit.has_served && exit.ready_for <= REACTION_TIME;
     // A control run with faults is there to decide another failure.
-    let is_plain = guarantees.is_control_run || suspects.any(is_plain_cause);
+    let is_plain =
+        guarantees.is_control_run || is_starting && suspects.any(|fault| fault.is_just_before(exit, stalls));
     Some(if is_plain { ToleranceRule::RestartPolicy } else { ToleranceRule::LateExit })
 }
 

@@ -47,7 +47,6 @@ pub(super) fn judge(
         is_success: status.success(),
         has_served: node.startup.has_served(),
         jobs: JobsDone::No,
-        last_success: None,
         has_failed_sync: node.syncs.has_failure(),
         has_damage: state.has_damage(),
         stop_request: node.stopping.map(|stopping| (stopping.fault, stopping.signal)),

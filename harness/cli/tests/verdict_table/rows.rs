@@ -66,7 +66,7 @@ pub(crate) const ROWS: &[Row] = &[
         SlowDisk,
     ]),
     correct("404-at-start", "then-404-at-start"),
-    correct("error-in-200", "error-in-200").with("expected-errors = '15%'"),
+    correct("error-in-200", "error-in-200").with("expected-errors = '25%'"),
     correct("slow-within-timeout", "then-recovers-in-2s"),
     correct("status-on-stop", "status-on-stop"),
     correct("spared-role", "correct").with(SPARED_PRIMARY),

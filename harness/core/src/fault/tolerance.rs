@@ -103,14 +103,14 @@ impl ToleranceRule {
             ToleranceRule::RestartPolicy => ToleranceSpec {
                 allows: true,
                 covers: "the exits that `restart` names, if the node gets ready again",
-                span: "in the first start, right after a fault, or [after work](#restart-policies)",
+                span: "in the first start, in a start that a fault hinders, or [after work](#restart-policies)",
                 reason: "its restart policy allows that",
             },
             ToleranceRule::LateExit => ToleranceSpec {
                 allows: false,
                 covers: "the same exits",
-                span: "later after a fault",
-                reason: "an earlier fault may have broken a connection of the process",
+                span: "at any other time after a fault",
+                reason: "a fault may have broken a connection of the process",
             },
             ToleranceRule::HeavyMix => ToleranceSpec {
                 allows: false,

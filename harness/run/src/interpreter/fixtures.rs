@@ -72,7 +72,6 @@ pub(super) fn failed_start() -> ProcessExit {
         ready_for: Duration::ZERO,
         has_served: false,
         jobs: JobsDone::No,
-        last_success: None,
         has_failed_sync: false,
         has_damage: false,
         stop_request: None,

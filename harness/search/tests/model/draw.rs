@@ -55,8 +55,11 @@ pub(crate) fn harmless_flaws() -> Vec<Vec<Flaw>> {
 
 /// A scenario for a program with this flaw, or for a correct one.
 pub(crate) fn scenario(flaw: Option<Flaw>) -> impl Strategy<Value = Scenario> {
-    (select(designs(flaw)), select(&[10, 5, 3, 20][..])).prop_flat_map(move |((layout, workload), rate)| {
-        let load = (0..1000_u64, 2..10_u32);
+    // A light load has hardly any bursts.
+    let (rates, clients): (&[u64], _) =
+        if flaw == Some(Flaw::FailsInBursts) { (&[20, 50], 6..10_u32) } else { (&[10, 5, 3, 20], 2..10) };
+    (select(designs(flaw)), select(rates)).prop_flat_map(move |((layout, workload), rate)| {
+        let load = (0..1000_u64, clients.clone());
         let command = (sometimes((20..120_u64).prop_map(|time| Some(seconds(time)))), sometimes(Just(true)));
         (traits(rate).boxed(), faults(layout, flaw).boxed(), load, command).prop_map(
             move |(traits, faults, (seed, clients), (budget, keep_going))| Scenario {

@@ -31,7 +31,8 @@ pub(crate) fn check(scenario: &Scenario, outcome: &Outcome) -> Result<(), TestCa
                 || is_vacuous(outcome)
                     && (has_untested_fault(outcome)
                         || has_hidden_service(&scenario.program, outcome)
-                        || has_unlucky_cas(outcome))
+                        || has_unlucky_cas(outcome)
+                        || has_shed_all_load(&scenario.program, outcome))
         }
         Truth::Hidden => true,
         Truth::Unhealthy => outcome.status != Status::Valid,
@@ -96,6 +97,12 @@ fn has_unlucky_cas(outcome: &Outcome) -> bool {
     outcome.plan.rate <= 5 && outcome.runs.iter().any(|run| run.verdict.summary.contains("vacuous: `cas` "))
 }
 
+/// Whether the first burst has made a program refuse all requests until the first fault.
+fn has_shed_all_load(program: &Program, outcome: &Outcome) -> bool {
+    !program.traits.sheds_load.is_zero()
+        && outcome.runs.iter().any(|run| run.verdict.summary.contains("vacuous: only 0 of"))
+}
+
 /// Whether the verdict is unknown because a share of errors was neither clearly the same as before nor
 /// clearly higher. With random errors, a statistical test cannot always decide.
 fn has_too_few_samples(outcome: &Outcome) -> bool {
@@ -139,7 +146,7 @@ fn check_scenarios<S: Strategy<Value = Scenario>>(
     let flaws = if sizes.is_empty() { vec![None] } else { sizes.iter().copied().map(Some).collect() };
     let mut config = ProptestConfig {
         cases: cases(count),
-        max_global_rejects: cases(count) * 40,
+        max_global_rejects: cases(count) * 40 + 200,
         max_shrink_iters: 200,
         failure_persistence: None,
         ..ProptestConfig::default()

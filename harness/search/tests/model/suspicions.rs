@@ -25,17 +25,22 @@ fn an_earlier_fault_does_not_cover_a_crash_that_needs_none() {
 }
 
 #[test]
-fn only_a_late_exit_needs_a_run_without_faults_even_after_the_budget() {
+fn a_fault_at_the_same_time_does_not_cover_a_crash_that_needs_none() {
+    let program = with_restarts(Flaw::CrashesAtRequest(150));
+    let plan = script_text(&[step(1, 20, "clock", "db")], 22);
+    Scenario::new(program, &plan).run().assert_invalid("crash").shows("also exits without a fault");
+}
+
+#[test]
+fn an_exit_after_a_fault_needs_a_run_without_faults_even_after_the_budget() {
     let plan = script_text(&[step(1, 1, "kill", "db")], 20);
     let late = Scenario::new(with_restarts(Flaw::LateExit(seconds(9))), &plan);
     assert_eq!(late.run().assert_valid().notes(NoteKind::Exits).clusters, 2);
     assert_eq!(Scenario { budget: Some(seconds(45)), ..late }.run().assert_valid().clusters, 2);
 
     let traits = Traits { exits_without_database: true, ..Traits::default() };
-    assert_eq!(
-        Scenario::new(Program { traits, ..Program::default() }, &plan).run().assert_valid().clusters,
-        1
-    );
+    let at_once = Scenario::new(Program { traits, ..Program::default() }, &plan);
+    assert_eq!(at_once.run().assert_valid().clusters, 2);
 }
 
 #[test]
@@ -121,4 +126,25 @@ fn an_outage_counts_while_the_end_of_a_run_waits_for_queued_work() {
     let program = Program { layout: Layout::Queue, ..Program::with_flaw(Flaw::ReconnectsLate(seconds(27))) };
     let plan = script_text(&[step(1, 6, "partition", "db")], 3);
     Scenario::new(program, &plan).run().assert_invalid("slow-recovery");
+}
+
+#[test]
+fn repeated_final_reads_hide_no_server_error() {
+    let program = Program { workload: Workload::Records, ..Program::with_flaw(Flaw::FailsInBursts) };
+    Scenario::new(program, "seed = 143\nconcurrency = 9\ntime-limit = '40s'\nnemesis.kinds = []")
+        .run()
+        .has_status(Status::Unknown)
+        .shows("final reads failed at first");
+}
+
+#[test]
+fn our_own_final_reads_convict_no_program() {
+    let run = |time| {
+        let traits = Traits { sheds_load: seconds(time), ..Traits::default() };
+        let program = Program { layout: Layout::Queue, workload: Workload::Records, traits, flaw: None };
+        let plan = "seed = 840\nrate = 20\nconcurrency = 8\ntime-limit = '30s'\nnemesis.kinds = []";
+        Scenario::new(program, &format!("{plan}\nmixes.recorded = []")).run()
+    };
+    run(4).assert_valid();
+    assert_eq!(run(60).has_status(Status::Unknown).shows("under the load of the test").clusters, 2);
 }

@@ -75,17 +75,21 @@ pub(super) fn judge(timeline: &Timeline, series: &Series) -> State {
     }
 }
 
-/// Whether so many errors in a row are too many to be chance in a recovered system. Only requests are allowed
-/// to fail by chance, so for other signals this is always true.
+/// Whether a healthy system may fail this signal now and then.
+fn may_fail_by_chance(series: &Series) -> bool {
+    series.signal.is_of_requests() || matches!(series.signal, Signal::Health(_))
+}
+
+/// Whether so many errors in a row are too many to be chance in a recovered system.
 fn is_beyond_chance(timeline: &Timeline, series: &Series, errors: u64) -> bool {
-    !series.signal.is_of_requests() || probability(timeline, series, errors) < CHANCE
+    !may_fail_by_chance(series) || probability(timeline, series, errors) < CHANCE
 }
 
 /// Whether a streak of errors that has ended shows that the system had not yet recovered. `seen` is the
 /// number of results so far: the more there are, the longer a streak can be by chance.
 fn is_relapse(timeline: &Timeline, series: &Series, streak: &Outage, seen: u64) -> bool {
-    let may_be_chance = series.signal.is_of_requests() || matches!(series.signal, Signal::Health(_));
-    !may_be_chance || probability(timeline, series, streak.results.errors) * (seen as f64) < CHANCE
+    !may_fail_by_chance(series)
+        || probability(timeline, series, streak.results.errors) * (seen as f64) < CHANCE
 }
 
 /// The probability that so many results in a row are errors, if the system is as good as before.

@@ -51,7 +51,6 @@ const EXIT: Exit = Exit {
     is_success: false,
     has_served: true,
     jobs: JobsDone::No,
-    last_success: None,
     has_failed_sync: false,
     has_damage: false,
     stop_request: None,

@@ -29,7 +29,7 @@ fn assert_row(kind: FaultKind, symptom: &Symptom, valid: Validity, tolerance: Op
 fn a_fault_tolerates_only_the_exits_that_it_can_cause() {
     for (kind, exit, valid, tolerance) in [
         (Kill, EXIT, Invalid, None),
-        (Kill, Exit { restarts: true, ..EXIT }, Valid, Some(E::RestartPolicy)),
+        (Kill, Exit { restarts: true, has_served: false, ..EXIT }, Valid, Some(E::RestartPolicy)),
         (Stop, EXIT, Invalid, None),
         (Stop, STOPPED, Valid, Some(E::AskedToStop)),
         (Stop, Exit { signal: Some(SIGINT), ..STOPPED }, Valid, Some(E::AskedToStop)),
@@ -146,17 +146,15 @@ fn a_restart_policy_covers_only_the_first_start_and_the_effects_of_faults() {
         (&[], 2, Exit { jobs: JobsDone::No, ..recycled }, Invalid),
         (&[], 2, Exit { restarts: false, ..recycled }, Invalid),
         (&[Kill], 2, server(0, 9), Invalid),
-        (&[Kill], 2, other(0, 25), Valid),
-        (&[Kill], 2, other(0, 26), Unknown),
-        (&[Kill], 2, Exit { last_success: Some(time(20)), ..server(0, 22) }, Valid),
-        (&[Kill], 2, Exit { last_success: Some(time(21)), ..server(0, 22) }, Unknown),
-        (&[Clock], 2, Exit { last_success: Some(time(10)), ..server(0, 15) }, Valid),
-        (&[Clock], 2, Exit { last_success: Some(time(11)), ..server(0, 15) }, Unknown),
+        (&[Kill], 2, other(0, 15), Unknown),
+        (&[Kill], 2, Exit { ready_for: SECOND * 6, ..idle(9, 15) }, Unknown),
+        (&[Kill], 2, Exit { ready_for: SECOND * 5, ..idle(19, 25) }, Valid),
+        (&[Kill], 2, Exit { ready_for: SECOND * 5, ..idle(20, 26) }, Unknown),
         (&[Kill], 2, Exit { ready_for: Duration::ZERO, ..idle(50, 60) }, Valid),
         (&[Kill], 2, other(50, 60), Unknown),
         (&[Kill], 2, other(51, 60), Invalid),
         (&[Kill], 25, other(20, 30), Invalid),
-        (&[Kill], 25, other(20, 22), Valid),
+        (&[Kill], 25, other(20, 22), Unknown),
         (&[Kill], 2, server(20, 22), Invalid),
         (&[Kill], 2, idle(20, 22), Valid),
     ] {
@@ -180,7 +178,7 @@ fn the_effects_of_a_clock_fault_last_until_the_clock_has_caught_up() {
 /// The restart may have repaired a system that would not have recovered from the fault.
 #[test]
 fn a_restart_right_after_a_standstill_is_inconclusive_unless_it_is_planned() {
-    let restart = Exit { restarts: true, ..EXIT };
+    let restart = Exit { restarts: true, has_served: false, ..EXIT };
     let recycled = Exit { is_success: true, jobs: JobsDone::Yes, ..restart };
     for (exit, from, valid) in
         [(restart.clone(), 9_000, Valid), (restart, 9_001, Unknown), (recycled, 9_001, Valid)]

@@ -179,7 +179,6 @@ impl Pods {
             ready_for,
             has_served: log.is_some() && startup.has_served(),
             jobs: JobsDone::No,
-            last_success: None,
             has_failed_sync: false,
             has_damage: false,
             stop_request: None,

@@ -174,8 +174,7 @@ impl Baseline {
         let has_followers = |errors: &Errors| errors.has_followers(&open.invocation.f);
         let is_healthy = may_block && (op.kind == Kind::Fail || !completed.is_fast())
             || !open.is_read && completed.first_failure() == Some(ReasonKind::Aborted)
-            // A program may refuse to read a key that it never stored.
-            || open.is_read && op.kind != Kind::Ok && op.key.is_some() && self.writes.is_unwritten(op.key.as_ref())
+            || open.is_read && op.kind != Kind::Ok && self.writes.may_refuse_read(op.key.as_ref())
             // Any node may be a follower by now, and clients have not got past the refusals of one before.
             || op.kind == Kind::Fail && !self.is_provisional() && self.errors.as_ref().is_some_and(has_followers);
         (!(result.is_error() && is_healthy)).then_some(result)

@@ -12,13 +12,15 @@ pub(crate) struct Writes {
     keeps_all_keys: bool,
     /// Whether any write was attempted, or is expected.
     pub(crate) is_tried: bool,
+    /// Whether a read of an unwritten key has ever succeeded.
+    reads_unwritten_keys: bool,
     /// The keys of successful writes, each with the time of the first.
     keys: BTreeMap<Option<String>, Time>,
 }
 
 impl Writes {
     pub(super) fn new(keeps_all_keys: bool) -> Writes {
-        Writes { keeps_all_keys, is_tried: false, keys: BTreeMap::new() }
+        Writes { keeps_all_keys, is_tried: false, reads_unwritten_keys: false, keys: BTreeMap::new() }
     }
 
     pub(super) fn clear(&mut self) {
@@ -45,8 +47,19 @@ impl Writes {
         self.keeps_all_keys && self.is_tried && !self.has_key(key) && (key.is_some() || self.keys.is_empty())
     }
 
-    /// Counts an operation if it is a write.
+    /// Whether a read of this key may fail in a healthy program, since that has never stored the key.
+    pub(super) fn may_refuse_read(&self, key: Option<&String>) -> bool {
+        key.is_some() && !self.reads_unwritten_keys && self.is_unwritten(key)
+    }
+
+    /// Counts an operation if it is a write, or a read of an unwritten key.
     pub(crate) fn observe(&mut self, completed: &Completed) {
+        let Completed { open, op, .. } = completed;
+        // A write whose outcome is open or unknown may have stored the value.
+        let has_no_value = op.value.is_null() || op.value.as_array().is_some_and(Vec::is_empty);
+        if open.is_read && op.kind == Kind::Ok && has_no_value && self.may_refuse_read(op.key.as_ref()) {
+            self.reads_unwritten_keys = true;
+        }
         let Some(has_succeeded) = write_result(completed) else { return };
         self.is_tried = true;
         if has_succeeded && (self.keeps_all_keys || !self.has_any()) {

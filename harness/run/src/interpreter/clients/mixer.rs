@@ -186,10 +186,17 @@ impl<'a> Mixer<'a> {
         let is_healthy = self.situation == Situation::Healthy;
         // Only a program can declare its errors, and gets a control run. For other systems, each error just
         // ends the mix.
-        let is_followed_up = is_healthy && self.plan.system.kind.is_program();
+        let is_program = self.plan.system.kind.is_program();
+        let is_followed_up = is_healthy && is_program;
         let may_be_ours = completed.may_be_overload() || completed.has_stalled || self.overload.lasts();
         let has_failed = is_error && (may_be_ours || !is_followed_up);
-        if has_failed && is_followed_up && completed.open.is_varied {
+        // The request of a mix may fail only when a check has begun.
+        if is_error
+            && may_be_ours
+            && is_program
+            && self.situation != Situation::UnderFault
+            && completed.open.is_varied
+        {
             self.overload.begin(completed.op.time);
         }
         self.overload.observe(completed);

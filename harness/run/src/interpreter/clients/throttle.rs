@@ -15,12 +15,17 @@ use super::{Completed, mean_interval};
 const PAUSES_PER_TIMEOUT: u32 = 8;
 
 /// The pace of a check. An error halves the number of open requests, and begins a pause, which grows with
-/// each error in a row. Fast answers raise the number again.
+/// each error in a row. Fast answers raise the number again, but not to one that has overloaded the program.
 #[derive(Debug)]
 pub(crate) struct Throttle {
     max_open: usize,
+    /// The most that `max_open` may grow to. `None` until the first answer, since errors before that belong
+    /// to an outage.
+    ceiling: Option<usize>,
     /// The number of fast answers since `max_open` last changed.
     fast_answers: usize,
+    /// The least time from the beginning of a request to that of the next.
+    interval: Duration,
     /// The length of the latest pause. Zero after an answer.
     pause: Duration,
     paused_at: Time,
@@ -39,11 +44,18 @@ impl Throttle {
     pub(crate) fn new(clients: usize) -> Throttle {
         Throttle {
             max_open: clients,
+            ceiling: None,
             fast_answers: 0,
+            interval: Duration::ZERO,
             pause: Duration::ZERO,
             paused_at: Time::ZERO,
             paused_until: Time::ZERO,
         }
+    }
+
+    /// A throttle for one of so many `nodes`, which together get no more than the plan's rate.
+    pub(crate) fn even(plan: &Plan, nodes: usize) -> Throttle {
+        Throttle { ceiling: Some(1), interval: mean_interval(plan) * nodes as u32, ..Throttle::new(1) }
     }
 
     /// When another request may begin beside `open` others. [`Time::MAX`] if one of those must end first.
@@ -57,8 +69,10 @@ impl Throttle {
         let is_fast = completed.is_fast();
         if completed.answered.is_some() {
             self.pause = Duration::ZERO;
+            self.paused_until = self.paused_until.max(completed.open.invoked + self.interval);
             self.fast_answers += usize::from(is_fast);
-            if self.fast_answers >= self.max_open && self.max_open < plan.usual_concurrency() {
+            let ceiling = *self.ceiling.get_or_insert(plan.usual_concurrency());
+            if self.fast_answers >= self.max_open && self.max_open < ceiling {
                 self.max_open += 1;
                 self.fast_answers = 0;
             }
@@ -69,6 +83,9 @@ impl Throttle {
         // Requests that were open together lengthen the pause only once.
         if completed.open.invoked < self.paused_at {
             return;
+        }
+        if self.pause.is_zero() && completed.may_be_overload() {
+            self.ceiling = self.ceiling.map(|_| self.max_open);
         }
         let pause = if is_fast && completed.failure != Some(ReasonKind::Throttled) {
             // The program may be shedding load, but has no queue that must drain.

@@ -557,6 +557,15 @@ impl<'a> Interpreter<'a> {
             .filter(|_| self.policy.has_one_deadline && self.recovery.has_unchecked_fault())
     }
 
+    /// Records that a program has refused requests `since` our own load may have overwhelmed it.
+    pub(crate) fn observe_overload(&mut self, since: Time) {
+        self.reporter.refuses_since.get_or_insert(since);
+    }
+
+    pub(crate) fn is_control_run(&self) -> bool {
+        self.reporter.is_control_run()
+    }
+
     /// When an operation in the history has last succeeded.
     pub(crate) fn last_success(&self) -> Option<Time> {
         self.history.last_success()

@@ -353,7 +353,7 @@ impl Interpreter<'_> {
         anomaly.details.insert("node".to_owned(), node.to_string().into());
         let progress = self.clients.backlog().map(|backlog| backlog.progress());
         let jobs = self.services.jobs_done(exit, progress);
-        let exit = ProcessExit { jobs, last_success: self.last_success(), ..exit.clone() };
+        let exit = ProcessExit { jobs, ..exit.clone() };
         if !exit.is_planned() {
             self.clients.observe_crash(&[node]);
         }

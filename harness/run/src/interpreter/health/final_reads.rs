@@ -7,12 +7,13 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::time::Duration;
 
 use rashomon_core::generator::Invocation;
-use rashomon_core::{Fallback, Kind, NodeId, Op, Phase, Time, Value};
+use rashomon_core::{Fallback, Kind, NodeId, Op, Phase, ReasonKind, Time, Value};
 use rashomon_verdict::recovery::{Limits, SampleResult, Signal, Tally, Timeline, judge, limits};
 use rashomon_verdict::thresholds::{FINAL_READ_DIVISOR, LONGEST_WAIT_TIMEOUTS, MIN_LAG};
 use rashomon_verdict::{Failure, Incident};
 
 use super::losses::{Wait, announce};
+use super::read_errors::ReadErrors;
 use super::{after, evidence, of_operation};
 use crate::interpreter::clients::throttle::Throttle;
 use crate::interpreter::{Completed, Halt, Interpreter, Report, Step, serving};
@@ -33,6 +34,8 @@ const STEPS_PER_OPERATION: u64 = 2;
 const READS_PER_CLIENT: usize = 16;
 /// Readers that begin to wait within this time share one message.
 const MESSAGE_GAP: Duration = Duration::from_secs(10);
+/// How often a long round says how many reads are left.
+const PROGRESS_INTERVAL: Duration = Duration::from_secs(30);
 
 /// What a round of final reads has found.
 #[derive(Default)]
@@ -47,6 +50,7 @@ pub(crate) struct Round {
     states: BTreeMap<Option<String>, Value>,
     /// When the run has last said what it waits for.
     announced: Option<Time>,
+    pub(super) errors: ReadErrors,
 }
 
 impl Round {
@@ -93,19 +97,17 @@ pub(crate) fn read_all(
     killed: &[NodeId],
 ) -> Step<Round> {
     let mut readers = readers(run, reads, passes, killed);
-    let max_readers = run.plan().usual_concurrency().max(1);
-    let mut throttles = BTreeMap::new();
-    if run.policy().throttles_final_reads {
-        throttles.extend(readers.values().map(|reader| (reader.home, Throttle::new(max_readers))));
-    }
+    let mut throttles = throttles(run, &readers);
     let start = run.calm_from();
     let timeout = run.baseline().recovery_timeout;
     let idle_timeout = timeout.max(run.plan().system.settle);
     let mut round = Round::default();
     let mut has_announced_failure = false;
+    let mut last_progress = run.now();
     let mut last_done = start;
     let mut rested = Time::ZERO;
     let fast_steps = MIN_FAST_STEPS + STEPS_PER_OPERATION * run.invocations() * passes as u64;
+    let mut served = BTreeMap::<NodeId, Invocation>::new();
     let mut steps = BTreeMap::<NodeId, u64>::new();
     loop {
         let now = run.now();
@@ -136,6 +138,12 @@ pub(crate) fn read_all(
         }
         if let Some(throttle) = throttles.get_mut(&reader.home) {
             throttle.observe(&completed, run.plan(), timeout);
+        }
+        if reader.failed.is_none() {
+            round.errors.observe(run, &completed);
+        }
+        if completed.open.is_read && completed.op.kind == Kind::Ok {
+            served.insert(reader.home, completed.open.invocation.clone());
         }
         let span = completed.open.invoked..completed.op.time;
         let error = completed.error();
@@ -173,8 +181,14 @@ pub(crate) fn read_all(
             let what = format!("`{}` through {} to succeed", read.f, reader.home);
             run.report(Report::Waiting(format!("{what}, for at most {seconds} s{key}")));
         }
+        if run.policy().warms_up && run.now() >= last_progress + PROGRESS_INTERVAL {
+            last_progress = run.now();
+            let left: usize = readers.values().map(|reader| reader.left.len()).sum();
+            run.report(Report::Waiting(format!("{left} more final reads, for as long as some succeed")));
+        }
     }
     run.drain(&mut ())?;
+    suspect_overload(run, &readers, &served)?;
     for thread in readers.keys() {
         run.end_client(*thread);
     }
@@ -183,6 +197,20 @@ pub(crate) fn read_all(
         run.wait(rested.since(run.now()))?;
     }
     Ok(round)
+}
+
+/// The pace of the reads at each node of a program. A control run without mixes keeps to the rate here too.
+fn throttles(run: &Interpreter<'_>, readers: &BTreeMap<usize, Reader>) -> BTreeMap<NodeId, Throttle> {
+    let plan = run.plan();
+    let nodes: BTreeSet<NodeId> = readers.values().map(|reader| reader.home).collect();
+    let throttle = || {
+        if run.is_control_run() && !plan.changes_mix() {
+            Throttle::even(plan, nodes.len())
+        } else {
+            Throttle::new(plan.usual_concurrency().max(1))
+        }
+    };
+    nodes.iter().filter(|_| run.policy().throttles_final_reads).map(|node| (*node, throttle())).collect()
 }
 
 /// Gives the readers that have finished their late reads. Returns whether there are any.
@@ -195,6 +223,30 @@ fn queue_late_reads(readers: &mut BTreeMap<usize, Reader>, now: Time) -> bool {
         has_any = true;
     }
     has_any
+}
+
+/// If a node of a program has failed a reader, repeats the last read that it has `served`. If it refuses that
+/// too, the pace of the reads may be the cause. So may their first burst, if the program was healthy before.
+fn suspect_overload(
+    run: &mut Interpreter<'_>,
+    readers: &BTreeMap<usize, Reader>,
+    served: &BTreeMap<NodeId, Invocation>,
+) -> Step {
+    let was_healthy = run.unchecked_healing().is_none() && !run.has_given_up();
+    if run.policy().throttles_final_reads
+        && let Some((thread, reader)) = readers.iter().find(|(_, reader)| reader.failed.is_some())
+        && let Some(read) = served.get(&reader.home).or(reader.left.front().filter(|_| was_healthy))
+    {
+        run.invoke(*thread, Invocation { node: Some(reader.home), ..read.clone() }, Fallback::Never)?;
+        while !run.is_idle() {
+            if let Some(completed) = run.next_completion(Time::MAX)?
+                && completed.failure.is_some_and(ReasonKind::is_refusal)
+            {
+                run.observe_overload(reader.last_ok);
+            }
+        }
+    }
+    Ok(())
 }
 
 /// Fails unless all readers have finished.

@@ -9,6 +9,7 @@ mod old_data;
 mod warm_up;
 mod reach;
 mod losses;
+mod read_errors;
 mod final_reads;
 mod rounds;
 mod writes;

@@ -73,6 +73,9 @@ pub(crate) fn final_reads(run: &mut Interpreter<'_>, killed: &[NodeId]) -> Step<
         await_agreement(run, &reads, killed)?;
     }
     let round = read_all(run, reads, run.plan().system.recovery.passes, killed)?;
+    if let Some(incident) = round.errors.incident(run).filter(|_| killed.is_empty()) {
+        run.incident(incident);
+    }
     conclude(run, &round)
 }
 

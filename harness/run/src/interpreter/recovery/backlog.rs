@@ -8,7 +8,7 @@
 use std::time::Duration;
 
 use rashomon_core::generator::Invocation;
-use rashomon_core::{Fallback, NodeId, Time, Value};
+use rashomon_core::{Fallback, Kind, NodeId, Time, Value};
 use rashomon_plan::Plan;
 use rashomon_verdict::recovery::{Progress, SampleResult, Signal, Tally, Timeline, backlog_progress};
 use rashomon_verdict::thresholds::MIN_LAG;
@@ -209,7 +209,9 @@ impl BacklogReader {
             && let Some(shown) = canary.shown
             && canary.nodes.contains(&node)
         {
-            timeline.add(&Signal::BacklogAt(node), shown..completed.op.time, completed.error());
+            // A read that has failed does not show that the node still lacks the write.
+            let since = if completed.op.kind == Kind::Ok { shown } else { completed.open.invoked };
+            timeline.add(&Signal::BacklogAt(node), since..completed.op.time, completed.error());
             if is_suspicious(timeline, shown, completed.op.time) {
                 self.missing = Some(format!("an acknowledged write that is missing at {node}"));
             }

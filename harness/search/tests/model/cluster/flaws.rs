@@ -21,8 +21,9 @@ const REACTION: Duration = seconds(6);
 const OUTDATED_ANSWERS: u32 = 3;
 /// So many requests at the same moment are a burst.
 const BURST: u32 = 3;
-/// The number of errors before the first fault that are clearly too many.
-const MANY_ERRORS: u32 = 15;
+/// So many errors before the first fault are clearly too many, if they come within [`FEW_RESULTS`].
+const MANY_ERRORS: usize = 15;
+const FEW_RESULTS: u64 = 100;
 /// The position in the log of the job that [`Flaw::DropsJob`] loses.
 /// It is early, since the loss of a job after the final reads cannot be proven.
 const DROPPED_JOB: usize = 5;
@@ -71,16 +72,25 @@ impl Cluster {
             _ => false,
         };
         // The bursts of the workload begin after the baseline.
-        if fails && (self.workload_start.is_some() || !self.program.has(Flaw::FailsInBursts)) {
-            self.count_error_before_faults();
+        if !fails || self.workload_start.is_none() && self.program.has(Flaw::FailsInBursts) {
+            return fails;
+        }
+        // The final reads slow down after errors, so their first bursts say little about their whole share.
+        let has_writes = self.store.len_at(self.now - seconds(1)) < self.store.len();
+        if has_writes || self.program.workload == Workload::HomePage {
+            self.count_error_before_faults(self.replies);
+        } else {
+            self.oracle().record_size(Truth::Hidden);
         }
         fails
     }
 
-    fn count_error_before_faults(&mut self) {
-        self.errors_before_faults += u32::from(!self.had_fault);
-        let side = if self.errors_before_faults >= MANY_ERRORS { Truth::Unhealthy } else { Truth::Hidden };
-        self.oracle().record_size(side);
+    /// Counts an error that is the result with this `number`, among all requests or all health checks.
+    fn count_error_before_faults(&mut self, number: u64) {
+        self.errors_before_faults.extend((!self.had_fault).then_some(number));
+        let first = self.errors_before_faults.iter().rev().nth(MANY_ERRORS - 1);
+        let is_unhealthy = first.is_some_and(|first| number < first + FEW_RESULTS);
+        self.oracle().record_size(if is_unhealthy { Truth::Unhealthy } else { Truth::Hidden });
     }
 
     /// Ends the process before it answers, if [`Flaw::CrashesAtRequest`] is due.
@@ -127,7 +137,7 @@ impl Cluster {
         self.node(id).process.chances += 1;
         let fails = earlier * percent % 100 < percent;
         if fails && is_flapping_anyway {
-            self.count_error_before_faults();
+            self.count_error_before_faults(earlier.into());
         }
         fails
     }

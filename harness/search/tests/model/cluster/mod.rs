@@ -51,7 +51,7 @@ pub(crate) struct Cluster {
     /// Whether an operation of a client has failed before the first fault.
     pub(crate) has_failed_before_faults: bool,
     /// The number of requests and health checks that a flaw has made fail before the first fault.
-    errors_before_faults: u32,
+    errors_before_faults: Vec<u64>,
     /// When the baseline ended.
     pub(crate) workload_start: Option<Time>,
     /// Whether a fault has ever changed a clock.
@@ -104,7 +104,7 @@ impl Cluster {
             restart_timeout: RECOVERY_TIMEOUT,
             had_fault: false,
             has_failed_before_faults: false,
-            errors_before_faults: 0,
+            errors_before_faults: Vec::new(),
             workload_start: None,
             had_wrong_clock: false,
             late_exits: 0,

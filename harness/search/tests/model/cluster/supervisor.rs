@@ -96,7 +96,6 @@ impl Cluster {
             ready_for: now.since(node.process.ready_since.unwrap_or(now)),
             has_served: node.process.has_served,
             jobs: JobsDone::No,
-            last_success: None,
             has_failed_sync: false,
             has_damage: false,
             stop_request: stop_request.map(|fault| (fault, SIGTERM)),
