@@ -3,8 +3,8 @@
 use rashomon_checkers::formats::{Format, read};
 use rashomon_checkers::registry::ExternalChecker;
 use rashomon_checkers::{Budget, Checker};
-use rashomon_core::figure::Figures;
 use rashomon_core::History;
+use rashomon_core::figure::Figures;
 use serde_json::{Value, json};
 
 use super::*;
