@@ -97,7 +97,7 @@ fn fit(traits: Traits, flaw: Option<Flaw>) -> Traits {
         // Two slow starts so long after a fault would be a failed recovery.
         Some(Flaw::LateExit(_) | Flaw::IdleExit(_)) => Traits { slow_start: Duration::ZERO, ..traits },
         Some(Flaw::CrashesAtRequest(_)) => Traits { restart_policy: true, ..traits },
-        Some(Flaw::FailsInBursts) => Traits { sheds_load: Duration::ZERO, ..traits },
+        Some(Flaw::FailsInBursts) => Traits { sheds_load: Duration::ZERO, error_percent: 0, ..traits },
         _ => traits,
     }
 }

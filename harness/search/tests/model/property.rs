@@ -32,7 +32,7 @@ pub(crate) fn check(scenario: &Scenario, outcome: &Outcome) -> Result<(), TestCa
                     && (has_untested_fault(outcome)
                         || has_hidden_service(&scenario.program, outcome)
                         || has_unlucky_cas(outcome)
-                        || has_shed_all_load(&scenario.program, outcome))
+                        || has_shed_most_load(&scenario.program, outcome))
         }
         Truth::Hidden => true,
         Truth::Unhealthy => outcome.status != Status::Valid,
@@ -97,10 +97,10 @@ fn has_unlucky_cas(outcome: &Outcome) -> bool {
     outcome.plan.rate <= 5 && outcome.runs.iter().any(|run| run.verdict.summary.contains("vacuous: `cas` "))
 }
 
-/// Whether the first burst has made a program refuse all requests until the first fault.
-fn has_shed_all_load(program: &Program, outcome: &Outcome) -> bool {
+/// Whether the first burst has made a program refuse requests for most of the time until the first fault.
+fn has_shed_most_load(program: &Program, outcome: &Outcome) -> bool {
     !program.traits.sheds_load.is_zero()
-        && outcome.runs.iter().any(|run| run.verdict.summary.contains("vacuous: only 0 of"))
+        && outcome.runs.iter().any(|run| run.verdict.summary.contains("vacuous: only "))
 }
 
 /// Whether the verdict is unknown because a share of errors was neither clearly the same as before nor

@@ -246,7 +246,9 @@ impl Interpreter<'_> {
             samples.extend(self.result_of(completed).map(|result| (Signal::Requests, result)));
             self.recovery.observe_request(completed, &samples, &self.clients);
             let restarts = self.baseline.restarts();
-            self.baseline.add_request(completed, samples, self.clients.mixer.overload.lasts());
+            // A burst also hits the requests that were open when it began.
+            let mixer = &self.clients.mixer;
+            self.baseline.add_request(completed, samples, mixer.is_varied() || mixer.overload.lasts());
             if self.baseline.restarts() != restarts {
                 self.services.restart_baseline();
             }
