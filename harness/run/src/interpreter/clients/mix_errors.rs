@@ -1,7 +1,7 @@
 //! Follows up on the server errors in a random mix while no fault is active.
 //!
-//! Clearly more errors than expected make the mix a *suspect*. They may still belong to the last fault, as
-//! when a burst meets the dead connections of a pool. So the usual mix comes back for one round, and the
+//! Clearly more errors than expected make the mix a *suspect*. After a fault, they may still belong to that,
+//! as when a burst meets the dead connections of a pool. So the usual mix comes back for one round, and the
 //! suspect is then repeated. The next fault waits for that.
 
 use rashomon_core::generator::Mix;
@@ -12,6 +12,7 @@ use super::Completed;
 
 pub(crate) struct MixErrors {
     pub(crate) expected: Expectation,
+    pub(crate) is_after_fault: bool,
     /// The results since the state last changed, or since a round has ended with few enough errors.
     results: Tally,
     /// The number of results in all rounds. Each was a chance to find too many errors.
@@ -26,7 +27,7 @@ enum State {
     /// The round has the usual mix, and the suspect comes next.
     Pausing(Suspect),
     Repeating(Suspect),
-    /// The repetition had too many errors too. One such mix is enough for the verdict.
+    /// No fault explains the errors. One such mix is enough for the verdict.
     Confirmed(Suspect),
 }
 
@@ -38,7 +39,13 @@ struct Suspect {
 
 impl MixErrors {
     pub(super) fn new() -> MixErrors {
-        MixErrors { expected: Expectation::of(None), results: Tally::default(), seen: 0, state: State::Clear }
+        MixErrors {
+            expected: Expectation::of(None),
+            is_after_fault: false,
+            results: Tally::default(),
+            seen: 0,
+            state: State::Clear,
+        }
     }
 
     /// Counts the result of a request in a round with this `mix`. Returns whether the round should go on with
@@ -56,7 +63,13 @@ impl MixErrors {
         let MixErrors { results, expected, .. } = *self;
         let suspect = || Suspect { mix, results, error: completed.error_text().cloned().unwrap_or_default() };
         self.state = match self.state {
-            State::Clear if expected.is_exceeded_by(results, self.seen as f64) => State::Pausing(suspect()),
+            State::Clear if expected.is_exceeded_by(results, self.seen as f64) => {
+                if self.is_after_fault {
+                    State::Pausing(suspect())
+                } else {
+                    State::Confirmed(suspect())
+                }
+            }
             // The mix is not the cause, and these errors are samples of the recovery.
             State::Pausing(_) if expected.is_exceeded_by(results, 1.0) => State::Clear,
             State::Repeating(_) if expected.is_exceeded_by(results, 1.0) => State::Confirmed(suspect()),

@@ -179,6 +179,7 @@ impl Interpreter<'_> {
         }
         if self.plan.changes_mix() {
             self.clients.mixer.errors.expected = self.baseline.expected_errors();
+            self.clients.mixer.errors.is_after_fault = !self.faults.injected().is_empty();
             self.clients.mixer.observe(completed, self.result_of(completed));
             self.reporter.refuses_since = self.clients.mixer.overload.refusing_since();
         }
