@@ -3,7 +3,6 @@
 //! A benchmark measures and prints. It never asserts a time, since that depends on the machine.
 
 mod check;
-mod cost;
 mod disks;
 mod evidence;
 mod experiments;
@@ -14,6 +13,7 @@ mod memory;
 mod nemeses;
 mod network;
 mod runs;
+mod speed;
 mod trace;
 
 use std::path::PathBuf;
@@ -37,6 +37,8 @@ enum Command {
     Experiments(experiments::Arguments),
     /// Count the seeded bugs that the search and random faults find in simulated black boxes.
     Nemeses(nemeses::Arguments),
+    /// Measure CPU time, memory and their growth for systems, checkers, formats, clients and commands.
+    Speed(speed::Arguments),
     /// Measure time and memory for checking histories, also of other checkers.
     Check(check::Arguments),
     /// Measure operations a second and the memory of the harness over a long run.
@@ -45,8 +47,6 @@ enum Command {
     Evidence(evidence::Arguments),
     /// Compare the throughput of real processes with and without a trace.
     Trace(trace::Arguments),
-    /// Compare the CPU time of two binaries, in simulation and with real processes.
-    Cost(cost::Arguments),
     /// Measure crashes a minute, and the speed of programs on Rashomon's file system and on the real disk.
     Disks(disks::Arguments),
     /// Kill a running harness at many moments, and look for what is left of it.
@@ -68,11 +68,11 @@ fn main() -> Result<()> {
         Command::Findings(arguments) => findings::run(&arguments),
         Command::Experiments(arguments) => experiments::run(&arguments),
         Command::Nemeses(arguments) => nemeses::run(&arguments),
+        Command::Speed(arguments) => speed::run(&arguments),
         Command::Check(arguments) => check::run(&arguments),
         Command::Memory(arguments) => memory::run(&arguments),
         Command::Evidence(arguments) => evidence::run(&arguments),
         Command::Trace(arguments) => trace::run(&arguments),
-        Command::Cost(arguments) => cost::run(&arguments),
         Command::Disks(arguments) => disks::run(&arguments),
         Command::Kills(arguments) => kills::run(&arguments),
         Command::Network(arguments) => network::run(&arguments),

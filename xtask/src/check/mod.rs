@@ -66,7 +66,7 @@ pub(crate) fn run(arguments: &Arguments) -> Result<()> {
         stopped: Vec::new(),
         errors: Vec::new(),
     };
-    println!("{}", machine());
+    println!("{}", runs::machine());
     if let Some(histories) = &arguments.histories {
         if histories.join("porcupine").is_dir() {
             recorded::measure(&mut bench, histories)?;
@@ -82,14 +82,6 @@ pub(crate) fn run(arguments: &Arguments) -> Result<()> {
     }
     ensure!(bench.errors.is_empty(), "wrong verdicts:\n{}", bench.errors.join("\n"));
     Ok(())
-}
-
-/// The cores and the load of the machine, on which all benchmarks depend.
-fn machine() -> String {
-    let cores = std::thread::available_parallelism().map_or(1, usize::from);
-    let load = std::fs::read_to_string("/proc/loadavg").unwrap_or_default();
-    let load = load.split_whitespace().next().unwrap_or("unknown").to_owned();
-    format!("{cores} cores, load average {load} at the start")
 }
 
 struct Bench<'a> {
