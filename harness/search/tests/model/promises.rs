@@ -25,8 +25,11 @@ fn side(is_good: bool, is_bad: bool) -> Truth {
 
 /// A node fails all requests until this long after a fault. It gets one in each `interval`, on average.
 pub(crate) fn outage(program: &Program, length: Duration, interval: Duration) -> Truth {
-    // Without requests or health checks, only `verify` shows the outage, and it has more time.
-    let extra = if program.workload == Workload::TestsOnly { settle(program) } else { Duration::ZERO };
+    // Without requests or health checks, only `verify` shows the outage, and it has more time. The attempt
+    // that decides may begin a whole attempt after that deadline, and each attempt waits for the lag.
+    let attempts = program.traits.lag * 2;
+    let has_clients = program.workload != Workload::TestsOnly;
+    let extra = if has_clients { Duration::ZERO } else { settle(program) + attempts };
     let sampled = RECOVERY_TIMEOUT + extra + PRECISION + interval * 8;
     side(length.saturating_add(PRECISION) <= RECOVERY_TIMEOUT, length >= sampled)
 }
