@@ -236,7 +236,7 @@ fn faults(layout: Layout, flaw: Option<Flaw>) -> impl Strategy<Value = String> {
     // Much is tolerated after a fault, so some wrong verdicts need a long run without any. It must also
     // outlast a cold start by far, or else a large share of its requests really fails.
     let calm = (40..90_u64).prop_map(|limit| format!("time-limit = '{limit}s'\nnemesis.kinds = []"));
-    let needs_fault = !matches!(flaw, None | Some(Flaw::DropsJob | Flaw::IdleExit(_)));
+    let needs_fault = !matches!(flaw, None | Some(Flaw::DropsJob | Flaw::IdleExit(_) | Flaw::FailsInBursts));
     let one_fault = (kinds.clone(), select(roles(layout)))
         .prop_map(|(kinds, (role, _))| script_text(&[step(1, 2, kinds[0], role)], 32));
     let needs_long_calm = matches!(flaw, Some(Flaw::LateExit(_)));

@@ -148,3 +148,38 @@ fn our_own_final_reads_convict_no_program() {
     run(4).assert_valid();
     assert_eq!(run(60).has_status(Status::Unknown).shows("under the load of the test").clusters, 2);
 }
+
+#[test]
+fn an_outage_that_ends_just_after_the_deadline_counts_between_two_reads_of_the_backlog() {
+    let flaw = Flaw::ReconnectsLate(seconds(22));
+    let program = Program { layout: Layout::Tiers, workload: Workload::Records, ..Program::with_flaw(flaw) };
+    let load = "seed = 606\nrate = 20\nconcurrency = 2\ntime-limit = '18s'";
+    let plan = format!("{load}\nnemesis = {{ kinds = ['stop'], interval = '3s' }}");
+    Scenario::new(program, &plan).run().assert_invalid("slow-recovery");
+}
+
+#[test]
+fn a_node_that_answers_our_own_reads_has_no_outage_of_reads() {
+    let traits = Traits {
+        latency: Duration::from_millis(300),
+        error_percent: 3,
+        unanswered_request: 11,
+        refuses_cleanly: true,
+        ..Traits::default()
+    };
+    let flaw = Some(Flaw::ReconnectsLate(seconds(18)));
+    let program = Program { layout: Layout::Balanced, workload: Workload::Set, traits, flaw };
+    let load = "seed = 731\nrate = 3\nconcurrency = 2\ntime-limit = '34s'";
+    let plan = format!("{load}\nnemesis = {{ kinds = ['kill', 'clock'], adaptive = true, search = false }}");
+    Scenario::new(program, &plan).run().assert_valid();
+}
+
+#[test]
+fn a_mix_with_few_writes_does_not_hide_the_outage_of_a_database() {
+    let traits = Traits { refuses_cleanly: true, own_tests: true, ..Traits::default() };
+    let flaw = Some(Flaw::ReconnectsLate(seconds(18)));
+    let program = Program { layout: Layout::Replicas, workload: Workload::Set, traits, flaw };
+    let load = "seed = 334\nrate = 5\nconcurrency = 2";
+    let plan = format!("{load}\nnemesis = {{ kinds = ['kill'], adaptive = true, search = false }}");
+    Scenario { budget: Some(seconds(72)), ..Scenario::new(program, &plan) }.run().assert_valid();
+}

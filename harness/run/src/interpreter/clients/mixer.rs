@@ -180,8 +180,9 @@ impl<'a> Mixer<'a> {
         }
     }
 
-    /// Adapts the load to a request, which counts with this `result` towards the share of errors.
-    pub(crate) fn observe(&mut self, completed: &Completed, result: Option<SampleResult>) {
+    /// Adapts the load to a request, which counts with this `result` towards the share of errors. It
+    /// `is_quiet` if no fault has overlapped it.
+    pub(crate) fn observe(&mut self, completed: &Completed, result: Option<SampleResult>, is_quiet: bool) {
         let is_error = result.is_some_and(SampleResult::is_error);
         let is_healthy = self.situation == Situation::Healthy;
         // Only a program can declare its errors, and gets a control run. For other systems, each error just
@@ -191,12 +192,7 @@ impl<'a> Mixer<'a> {
         let may_be_ours = completed.may_be_overload() || completed.has_stalled || self.overload.lasts();
         let has_failed = is_error && (may_be_ours || !is_followed_up);
         // The request of a mix may fail only when a check has begun.
-        if is_error
-            && may_be_ours
-            && is_program
-            && self.situation != Situation::UnderFault
-            && completed.open.is_varied
-        {
+        if is_error && may_be_ours && is_program && is_quiet && completed.open.is_varied {
             self.overload.begin(completed.op.time);
         }
         self.overload.observe(completed);

@@ -63,6 +63,11 @@ impl Throttle {
         if open < self.max_open { self.paused_until } else { Time::MAX }
     }
 
+    /// Lets the next request begin at once.
+    pub(crate) fn end_pause(&mut self) {
+        self.paused_until = Time::ZERO;
+    }
+
     /// Adapts the pace to the result of a request.
     pub(crate) fn observe(&mut self, completed: &Completed, plan: &Plan, recovery_timeout: Duration) {
         let timeout = completed.timeout;

@@ -180,7 +180,7 @@ impl Interpreter<'_> {
         if self.plan.changes_mix() {
             self.clients.mixer.errors.expected = self.baseline.expected_errors();
             self.clients.mixer.errors.is_after_fault = !self.faults.injected().is_empty();
-            self.clients.mixer.observe(completed, self.result_of(completed));
+            self.clients.mixer.observe(completed, self.result_of(completed), self.is_quiet(completed));
             self.reporter.refuses_since = self.clients.mixer.overload.refusing_since();
         }
         if self.policy.is_by_hand {

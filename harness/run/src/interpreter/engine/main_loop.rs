@@ -113,6 +113,8 @@ impl Interpreter<'_> {
         let now = self.world.now();
         let situation = match self.faults.quiet_since() {
             _ if !self.recovery.allows_other_mix(now, &self.baseline) => Situation::Measuring,
+            // A mix may have too few of the requests that depend on the service.
+            None if self.services.has_unnoticed_outage(self.faults.injected()) => Situation::Measuring,
             None => Situation::UnderFault,
             Some(_) => Situation::Healthy,
         };
@@ -199,7 +201,7 @@ impl Interpreter<'_> {
             let leaders = self.observation.observe_traffic(now, &self.faults, self.world);
             self.set_leaders(leaders);
             self.faults.observe_return(now, self.world);
-            if self.services.needs_health_checks(self.faults.injected()) && !self.measurement.is_running() {
+            if self.services.has_unnoticed_outage(self.faults.injected()) && !self.measurement.is_running() {
                 start_health_checks(self.world);
             }
             self.reporter.report_wait(self.world, LONG_WAIT);

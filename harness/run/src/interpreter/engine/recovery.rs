@@ -220,6 +220,11 @@ impl Interpreter<'_> {
 
     // Samples.
 
+    /// Whether no fault has overlapped a request.
+    pub(super) fn is_quiet(&self, completed: &Completed) -> bool {
+        self.faults.quiet_since().is_some_and(|quiet| completed.open.invoked >= quiet)
+    }
+
     /// Passes a request to the recovery and to the baseline.
     pub(super) fn sample_request(&mut self, completed: &Completed) {
         if completed.failure == Some(ReasonKind::Unsent) {
@@ -230,7 +235,7 @@ impl Interpreter<'_> {
         if has_served && completed.result_without_retries().is_error() {
             self.recovery.observe_error(&mut self.clients);
         }
-        if self.faults.quiet_since().is_some_and(|quiet| completed.open.invoked >= quiet)
+        if self.is_quiet(completed)
             && let Some(result) = self.recovery.observe_freshness(completed, &mut self.clients)
         {
             self.recovery.log.stale_answers.add(result, 1);

@@ -147,6 +147,11 @@ impl BacklogReader {
         let (key, node) = due?;
         let read =
             Invocation { f: clients.workload().backlog_operation().into(), key, value: Value::Null, node };
+        // An outage that ended within a pause around the deadline would go unnoticed.
+        let deadline = timeline.stalls.after(healed, timeline.limits.timeout);
+        if now >= deadline && self.last_read.as_ref().is_some_and(|(at, _)| *at < deadline) {
+            self.throttle.end_pause();
+        }
         self.request(now, read, pause, nodes[0], clients)
     }
 

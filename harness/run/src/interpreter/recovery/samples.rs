@@ -32,9 +32,14 @@ impl Recovery<'_> {
     }
 
     /// Handles a request of the harness itself. It is no sample of the requests, since it would change their
-    /// mix, and so the share of errors.
+    /// mix, and so the share of errors. But a success proves that its node executes that operation.
     pub(crate) fn observe_own_request(&mut self, completed: &Completed, clients: &mut Clients<'_>) {
         if let Some(open) = &mut self.open {
+            let node = completed.open.first;
+            if completed.op.kind == Kind::Ok && completed.answered == Some(node) {
+                let signal = Signal::OperationAt(completed.open.invocation.f.clone(), node);
+                open.add_request(&signal, completed, SampleResult::Ok);
+            }
             self.backlog.observe_read(completed, open, self.plan, clients);
         }
     }

@@ -131,8 +131,8 @@ impl<'a> Services<'a> {
         self.absence.add(Source::Health(node), span, is_error, faults);
     }
 
-    /// Whether a service is away, and only health checks might still notice that.
-    pub(super) fn needs_health_checks(&self, faults: &[InjectedFault]) -> bool {
+    /// Whether a service is away, and nothing has noticed that yet.
+    pub(super) fn has_unnoticed_outage(&self, faults: &[InjectedFault]) -> bool {
         faults.last().is_some_and(|fault| self.absence.is_unnoticed(fault))
     }
 
