@@ -112,7 +112,9 @@ fn unobserved_faults(record: &Record, rules: &Rules) -> Option<String> {
     // A slow disk only prepares a power failure.
     let mut faults = record.faults.iter().filter(|fault| fault.kind != FaultKind::SlowDisk).peekable();
     let is_unobserved = |service| record.observed.get(service) == Some(&Observed::No);
-    (faults.peek().is_some()
+    // Ctrl-C may have ended a fault before any request met it.
+    (record.ended != Ended::Interrupted
+        && faults.peek().is_some()
         && faults
             .all(|fault| fault.services.iter().any(is_unobserved) && should_be_noticed(fault, record, rules)))
     .then(|| "no request, health check or test noticed any of the faults".to_owned())
