@@ -53,9 +53,9 @@ impl Checker for Counter {
 /// Checks an eventually consistent counter, as Maelstrom's `g-counter` and `pn-counter` do.
 ///
 /// Operations: `add` with a whole number, which is not negative if the counter only grows; `read`, whose `ok`
-/// value is the sum. A *final* read is invoked with [`Phase::Final`], after all adds have ended and
-/// messages have had time to arrive. (Maelstrom marks it with `:final? true`, which becomes that value.) Keys
-/// are separate counters.
+/// value is the sum. A *final* read is invoked with [`Phase::Final`](rashomon_core::Phase::Final), after
+/// all adds have ended and messages have had time to arrive. (Maelstrom marks it with `:final? true`, which
+/// becomes that value.) Keys are separate counters.
 ///
 /// - *wrong sum*: a final read does not return the sum of all acknowledged adds and some of those that ended
 ///   `info`;

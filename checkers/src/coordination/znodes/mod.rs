@@ -68,7 +68,11 @@ struct Calls {
 }
 
 impl Calls {
-    fn recorder(checker: &'static str, operations: &'static [&'static str], check: Check) -> Box<Calls> {
+    fn recorder(
+        checker: &'static str,
+        operations: &'static [&'static str],
+        check: Check,
+    ) -> Box<dyn Recorder> {
         Box::new(Calls { checker, operations, check, list: Vec::new(), bytes: 0 })
     }
 }

@@ -20,6 +20,8 @@ struct Test {
     flaw: &'static str,
     nodes: u16,
     recovery_timeout: &'static str,
+    /// More keys of the whole system.
+    system: &'static str,
     /// More lines of `[node]`.
     node: &'static str,
     has_client_program: bool,
@@ -27,7 +29,15 @@ struct Test {
 }
 
 fn store(flaw: &'static str) -> Test {
-    Test { flaw, nodes: 1, recovery_timeout: "3s", node: "", has_client_program: false, script: RESTART }
+    Test {
+        flaw,
+        nodes: 1,
+        recovery_timeout: "3s",
+        system: "",
+        node: "",
+        has_client_program: false,
+        script: RESTART,
+    }
 }
 
 fn cluster(flaw: &'static str) -> Test {
@@ -36,7 +46,7 @@ fn cluster(flaw: &'static str) -> Test {
 
 impl Test {
     fn run(self) -> Run {
-        let Test { flaw, nodes, recovery_timeout, node, has_client_program, script } = self;
+        let Test { flaw, nodes, recovery_timeout, system, node, has_client_program, script } = self;
         let client = if has_client_program {
             // The clients start one after the other, so a few are enough.
             format!(
@@ -48,7 +58,7 @@ impl Test {
         };
         let file = format!(
             "nodes = {nodes}\nrecovery-timeout = '{recovery_timeout}'\nsettings.behaviour = '{flaw}'\n\
-             [node]\ntimeout = '4s'\n{node}\n{client}"
+             {system}\n[node]\ntimeout = '4s'\n{node}\n{client}"
         );
         let plan = format!(
             r#"{{"version": 1, "time-limit": "2s", "rate": 200, "nemesis": {{"script": [{script}]}}}}"#
@@ -129,7 +139,8 @@ fn a_success_with_impossible_content_is_a_violation() {
 
 #[test]
 fn a_reply_that_was_cut_short_is_only_an_error() {
-    let errors = Test { script: "", ..store("cut-short") }.run().exits(0).verdict["errors"].to_string();
+    let test = Test { system: "expected-errors = '50%'", script: "", ..store("cut-short") };
+    let errors = test.run().exits(0).verdict["errors"].to_string();
     assert!(errors.contains("in the middle of a reply"), "{errors}");
 }
 
@@ -171,7 +182,10 @@ fn lasting_429s_are_neither_valid_nor_invalid() {
 #[test]
 fn a_program_may_exit_if_its_file_says_so_but_must_start_again() {
     let node = r#"restart = "on-failure""#;
-    Test { node, ..store("then-exits") }.run().exits(0).notes("exits");
+    let script = r#"{"at": "1500ms", "do": {"fault": "kill", "target": "all"}, "for": "200ms"}"#;
+    Test { node, script, ..cluster("then-exits") }.run().exits(0).notes("exits");
+    // Its own restart has broken no connection of the new process.
+    Test { node, ..store("then-exits") }.run().violates("crash").shows("no fault explains that");
     // The restarts end in the last quarter of the timeout, which must be longer than one start.
     Test { node, recovery_timeout: "6s", ..store("then-cannot-start") }
         .run()
