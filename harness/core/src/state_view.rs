@@ -116,9 +116,11 @@ impl Lane {
         if self.changes.len() <= MAX_CHANGES {
             return;
         }
-        self.grain = at.since(self.changes[0].0) / LEAST_PARTS;
-        for (at, state) in std::mem::take(&mut self.changes) {
-            self.join(at, state);
+        if let Some((_, Some(LaneState::Quantity(_)))) = self.changes.last() {
+            self.grain = at.since(self.changes[0].0) / LEAST_PARTS;
+            for (at, state) in std::mem::take(&mut self.changes) {
+                self.join(at, state);
+            }
         }
         if self.changes.len() > MAX_CHANGES {
             self.changes.remove(0);

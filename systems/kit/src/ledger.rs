@@ -11,6 +11,8 @@ use rashomon_core::rpc::{ErrorCode, RpcError};
 use rashomon_core::{Context, NodeId, Protocol, Ticket};
 use serde::{Deserialize, Serialize};
 
+use crate::SharedList;
+
 /// Maximum number of entries in one reply.
 const PAGE: usize = 500;
 /// Maximum number of steps of a call.
@@ -126,8 +128,8 @@ pub enum Reply {
 }
 
 /// The side effects of a backend, in their order.
-#[derive(Debug, Default)]
-pub struct Ledger(Vec<Entry>);
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+pub struct Ledger(SharedList<Entry>);
 
 impl Ledger {
     /// Simulates the work on one step: `timer` fires when the work is done.
@@ -137,7 +139,7 @@ impl Ledger {
     }
 
     /// All entries, oldest first.
-    pub fn entries(&self) -> &[Entry] {
+    pub fn entries(&self) -> &SharedList<Entry> {
         &self.0
     }
 
@@ -149,7 +151,7 @@ impl Ledger {
 
     /// The fields of the entries that one reply has, from this position on.
     pub fn page(&self, from: usize) -> Vec<(u64, usize, Action, i32)> {
-        let page = self.0.iter().skip(from).take(PAGE);
+        let page = self.0.range(from..from.saturating_add(PAGE));
         page.map(|entry| (entry.id, entry.step, entry.action, entry.amount)).collect()
     }
 

@@ -10,6 +10,7 @@ mod journal;
 pub mod kv;
 pub mod ledger;
 mod memory;
+mod snapshot;
 mod summary;
 pub mod testing;
 mod timing;
@@ -20,6 +21,7 @@ pub use channel::{Channel, Frame};
 pub use detector::FailureDetector;
 pub use journal::{Journal, Journaled};
 pub use memory::{is_full, remember};
+pub use snapshot::{SharedList, SharedMap, snapshot_after_replay};
 pub use summary::{RecentKeys, brief, few, few_entries};
 pub use timing::{ELECTION_MAX, ELECTION_MIN, HEARTBEAT, Timing};
 

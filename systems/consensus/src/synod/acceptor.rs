@@ -1,6 +1,7 @@
 //! The acceptor: it promises and accepts, and remembers both on disk (2.2).
 
 use rashomon_core::NodeId;
+use serde::{Deserialize, Serialize};
 
 use super::bugs::{ACCEPTED_BEFORE_DISK, PROMISE_FORGOTTEN};
 use super::config::Cx;
@@ -9,8 +10,8 @@ use super::protocol::{Message, Probe, Record, Vote};
 use crate::paxos::Ballot;
 
 /// What an acceptor remembers, also after a restart.
-#[derive(Debug, Default)]
-pub(super) struct Acceptor {
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Acceptor {
     /// The highest ballot promised. The acceptor accepts no proposal with a lower ballot.
     pub(super) promised: Ballot,
     /// The last proposal that it accepted, which has the highest ballot of all that it accepted.

@@ -44,10 +44,16 @@ struct Client {
 }
 
 impl Decree {
-    /// A decree of which this node knows nothing.
-    pub(super) fn new(key: String, config: Arc<Config>) -> Decree {
-        let (acceptor, proposer, learner) = Default::default();
+    /// A decree of which this node knows only what its acceptor has on disk.
+    pub(super) fn new(key: String, config: Arc<Config>, acceptor: Acceptor) -> Decree {
+        let (proposer, learner) = Default::default();
         Decree { key, config, acceptor, proposer, learner, clients: Vec::new() }
+    }
+
+    /// Reports the state of the acceptor, which has just been read from the disk.
+    pub(super) fn report_restore(&self, cx: &mut Cx<'_>) {
+        let accepted = self.acceptor.accepted.map(|vote| vote.ballot);
+        cx.probe(Probe::Restore { key: self.key.clone(), promised: self.acceptor.promised, accepted });
     }
 
     /// Answers a client if the value is known. Otherwise the proposer finds out.

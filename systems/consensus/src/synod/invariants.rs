@@ -227,7 +227,7 @@ fn answers_survive() -> Invariant<Probe> {
             let known = |(key, ballot): &&(String, Ballot)| {
                 answered.get(&(node, key.clone())).map_or(is_full(&answered), |highest| highest >= ballot)
             };
-            let has_started = matches!(probe, Probe::Restore { .. } | Probe::Boot);
+            let has_started = matches!(probe, Probe::Restore { .. } | Probe::Boot | Probe::BootFromSnapshot);
             if let Some((key, ballot)) = due.iter().find(|claim| !has_started && !known(claim)) {
                 return Err(format!(
                     "for key {key}, an answer of {node} counted in ballot {ballot}, for which it had not given one"
@@ -267,6 +267,10 @@ fn answers_survive() -> Invariant<Probe> {
                     restored.retain(|(other, _)| *other != node);
                     return found.map_or(Ok(()), Err);
                 }
+                Probe::BootFromSnapshot => {
+                    restored.retain(|(other, _)| *other != node);
+                    return Ok(());
+                }
                 Probe::Prepare { .. } | Probe::Status { .. } => return Ok(()),
             };
             for acceptor in acceptors {
@@ -290,7 +294,7 @@ fn votes_survive() -> Invariant<Probe> {
         "votes-survive",
         "an acceptor has cast the votes that learners count, and remembers its last vote when it restarts (2.5)",
         move |at, node, probe| {
-            let has_started = matches!(probe, Probe::Restore { .. } | Probe::Boot);
+            let has_started = matches!(probe, Probe::Restore { .. } | Probe::Boot | Probe::BootFromSnapshot);
             let mut missing = claims.due(node, at).into_iter().find(|(key, ballot)| {
                 !has_started && last.get(&(node, key.clone())).is_none_or(|vote| *vote < Some(*ballot))
             });

@@ -2,9 +2,10 @@
 
 use rashomon_core::{NodeId, Protocol};
 use rashomon_kit::kv::key;
-use rashomon_kit::{debug_as_display, display_inner};
+use rashomon_kit::{SharedMap, debug_as_display, display_inner};
 use serde::{Deserialize, Serialize};
 
+use super::acceptor::Acceptor;
 use crate::paxos::Ballot;
 
 /// The message, timer and record types of the Synod.
@@ -71,6 +72,8 @@ pub enum Record {
     Promise { key: String, ballot: Ballot },
     /// The acceptor accepts a proposal.
     Accept { key: String, ballot: Ballot, value: Value },
+    /// The acceptor of each key, after all earlier records.
+    Snapshot(SharedMap<String, Acceptor>),
 }
 
 /// Events that nodes report about themselves to the harness, which checks the invariants against them.
@@ -78,11 +81,14 @@ pub enum Record {
 #[serde(rename_all = "kebab-case")]
 #[expect(missing_docs, reason = "`key`, `ballot` and `value` mean the same as in messages")]
 pub enum Probe {
-    /// A starting node reports what its acceptor has on disk for one key: its promise, and the ballot in
-    /// which it last accepted a value.
+    /// A node reports what its acceptor has on disk for one key: its promise, and the ballot in which it last
+    /// accepted a value.
     Restore { key: String, promised: Ballot, accepted: Option<Ballot> },
     /// A node starts. It has reported every decree that it remembers.
     Boot,
+    /// A node starts from a snapshot. It has reported the decrees that have changed since, and reports each
+    /// other one before it first uses it.
+    BootFromSnapshot,
     /// The status of a node: the keys for which clients still wait for a decision.
     Status { waiting: Vec<String> },
     /// A proposer begins a ballot.

@@ -7,10 +7,11 @@ use std::time::Duration;
 use rashomon_core::{
     BootError, Invariant, Node, NodeId, Scenario, Setup, StateView, System, SystemInfo, Ticket, Tolerance,
 };
-use rashomon_kit::{RecentKeys, brief};
+use rashomon_kit::{RecentKeys, SharedMap, brief, snapshot_after_replay};
 use serde_json::json;
 use tracing::info;
 
+use super::acceptor::Acceptor;
 use super::bugs::BUGS;
 use super::config::{Config, Cx, OPTIONS};
 use super::decree::Decree;
@@ -50,13 +51,15 @@ impl System for Synod {
 
     fn boot(setup: &Setup, records: Vec<Record>) -> Result<Box<dyn Node<SynodProtocol>>, BootError> {
         let config = Arc::new(Config::new(setup)?);
-        let mut node = SynodNode { config, decrees: BTreeMap::new(), recent: RecentKeys::default() };
+        let (decrees, recent, snapshot) = Default::default();
+        let mut node = SynodNode { config, decrees, recent, snapshot, replayed: records.len() };
         for record in records {
             match record {
-                Record::Promise { key, ballot } => node.decree(key).acceptor.raise(ballot),
+                Record::Promise { key, ballot } => node.load(key).acceptor.raise(ballot),
                 Record::Accept { key, ballot, value } => {
-                    node.decree(key).acceptor.remember(Vote { ballot, value });
+                    node.load(key).acceptor.remember(Vote { ballot, value });
                 }
+                Record::Snapshot(snapshot) => node.snapshot = snapshot,
             }
         }
         Ok(Box::new(node))
@@ -75,48 +78,70 @@ impl System for Synod {
 #[derive(Debug)]
 struct SynodNode {
     config: Arc<Config>,
+    /// The decrees that are in memory. The others are in the snapshot.
     decrees: BTreeMap<String, Decree>,
     recent: RecentKeys,
+    /// The snapshot from which this process has started.
+    snapshot: SharedMap<String, Acceptor>,
+    /// The number of records that it has read at its start.
+    replayed: usize,
 }
 
 impl SynodNode {
-    fn decree(&mut self, key: String) -> &mut Decree {
+    fn load(&mut self, key: String) -> &mut Decree {
         self.recent.touch(&key);
-        let new = |key: &String| Decree::new(key.clone(), Arc::clone(&self.config));
-        self.decrees.entry(key).or_insert_with_key(new)
+        self.decrees.entry(key).or_insert_with_key(|key| {
+            let acceptor = self.snapshot.get(key).copied().unwrap_or_default();
+            Decree::new(key.clone(), Arc::clone(&self.config), acceptor)
+        })
+    }
+
+    fn decree(&mut self, key: String, cx: &mut Cx<'_>) -> &mut Decree {
+        let is_unreported = !self.snapshot.is_empty() && !self.decrees.contains_key(&key);
+        let decree = self.load(key);
+        if is_unreported {
+            decree.report_restore(cx);
+        }
+        decree
     }
 }
 
 impl Node<SynodProtocol> for SynodNode {
     fn on_start(&mut self, cx: &mut Cx<'_>) {
-        for (key, decree) in &self.decrees {
-            let accepted = decree.acceptor.accepted.map(|vote| vote.ballot);
-            cx.probe(Probe::Restore { key: key.clone(), promised: decree.acceptor.promised, accepted });
+        for decree in self.decrees.values() {
+            decree.report_restore(cx);
         }
         if !self.decrees.is_empty() {
             info!("recovers its promises and votes for {} decrees", self.decrees.len());
         }
-        cx.probe(Probe::Boot);
+        cx.probe(if self.snapshot.is_empty() { Probe::Boot } else { Probe::BootFromSnapshot });
+        snapshot_after_replay(self.replayed, cx, || {
+            let mut snapshot = self.snapshot.clone();
+            for (key, decree) in &self.decrees {
+                snapshot.insert(key.clone(), decree.acceptor);
+            }
+            Record::Snapshot(snapshot)
+        });
     }
 
     fn on_message(&mut self, from: NodeId, message: Message, cx: &mut Cx<'_>) {
         match message {
-            Message::Prepare { key, ballot } => self.decree(key).on_prepare(from, ballot, cx),
+            Message::Prepare { key, ballot } => self.decree(key, cx).on_prepare(from, ballot, cx),
             Message::Promise { key, ballot, accepted } => {
-                self.decree(key).on_promise(from, ballot, accepted, cx);
+                self.decree(key, cx).on_promise(from, ballot, accepted, cx);
             }
             Message::Accept { key, ballot, value } => {
-                self.decree(key).on_accept(from, Vote { ballot, value }, cx);
+                self.decree(key, cx).on_accept(from, Vote { ballot, value }, cx);
             }
             Message::Accepted { key, ballot, value } => {
-                self.decree(key).on_accepted(from, Vote { ballot, value }, cx);
+                self.decree(key, cx).on_accepted(from, Vote { ballot, value }, cx);
             }
-            Message::Preempted { key, promised } => self.decree(key).on_preempted(promised, cx),
+            Message::Preempted { key, promised } => self.decree(key, cx).on_preempted(promised, cx),
         }
     }
 
     fn on_timer(&mut self, Timer::Retry(key): Timer, cx: &mut Cx<'_>) {
-        self.decree(key).on_retry(cx);
+        self.decree(key, cx).on_retry(cx);
     }
 
     fn status(&self) -> Option<Probe> {
@@ -126,8 +151,8 @@ impl Node<SynodProtocol> for SynodNode {
 
     fn on_request(&mut self, ticket: Ticket, request: Request, cx: &mut Cx<'_>) {
         match request {
-            Request::Propose { key, value } => self.decree(key).on_request(ticket, Some(value), cx),
-            Request::Learn { key } => self.decree(key).on_request(ticket, None, cx),
+            Request::Propose { key, value } => self.decree(key, cx).on_request(ticket, Some(value), cx),
+            Request::Learn { key } => self.decree(key, cx).on_request(ticket, None, cx),
         }
     }
 

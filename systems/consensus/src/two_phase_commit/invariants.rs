@@ -278,19 +278,18 @@ fn votes_survive() -> Invariant<Probe> {
 /// Checks that a participant still knows after a restart that a committed transaction is over. Otherwise late
 /// messages could make the participant install the transaction again.
 fn commits_survive() -> Invariant<Probe> {
-    let mut commits: BTreeMap<(TransactionId, NodeId), Time> = BTreeMap::new();
+    let mut commits: BTreeMap<NodeId, BTreeMap<TransactionId, Time>> = BTreeMap::new();
     let promise = "a participant that committed and restarts knows that the transaction is over";
     Invariant::new("commits-survive", promise, move |at, node, probe| {
         if let Probe::Decide { transaction, decision: Decision::Commit, participants, .. } = probe
             && participants.is_empty()
         {
-            remember(&mut commits, (*transaction, node), || at);
+            remember(commits.entry(node).or_default(), *transaction, || at);
         }
         let Probe::Boot { committed, forgotten, .. } = probe else { return Ok(()) };
-        let lost = commits
-            .iter()
-            .find(|((id, other), _)| *other == node && id > forgotten && !committed.contains(id));
-        lost.map_or(Ok(()), |((id, _), at)| {
+        let mut latest = commits.entry(node).or_default().iter().rev().take_while(|(id, _)| *id > forgotten);
+        let lost = latest.find(|(id, _)| !committed.contains(id));
+        lost.map_or(Ok(()), |(id, at)| {
             Err(format!("transaction {id}: {node} committed at {at}, and has forgotten it after a restart"))
         })
     })
@@ -299,29 +298,33 @@ fn commits_survive() -> Invariant<Probe> {
 /// Checks that the coordinator still knows after a restart which requests committed. Otherwise a repeated
 /// transfer could take effect twice, or succeed without an effect.
 fn sessions_survive() -> Invariant<Probe> {
-    let mut requests: BTreeMap<TransactionId, (RequestId, Option<Decision>)> = BTreeMap::new();
+    let mut undecided: BTreeMap<TransactionId, RequestId> = BTreeMap::new();
+    // The latest request of each session that has committed, and the latest that has not.
+    let mut decided: BTreeMap<(u64, bool), (u64, TransactionId)> = BTreeMap::new();
     let promise = "a coordinator that restarts knows which requests committed";
     Invariant::new("sessions-survive", promise, move |_, node, probe| {
         match probe {
             Probe::Begin { transaction, request: Some(request) } => {
-                remember(&mut requests, *transaction, || (*request, None));
+                remember(&mut undecided, *transaction, || *request);
             }
             Probe::Decide { transaction, decision, participants, .. } if !participants.is_empty() => {
-                requests.entry(*transaction).and_modify(|(_, decided)| *decided = Some(*decision));
+                if let Some(RequestId { session, sequence }) = undecided.remove(transaction) {
+                    let new = (sequence, *transaction);
+                    let latest = remember(&mut decided, (session, *decision == Decision::Commit), || new);
+                    *latest = new.max(*latest);
+                }
             }
             Probe::Coordinator { epoch, committed } => {
                 let last: BTreeMap<_, _> = committed.iter().map(|id| (id.session, id.sequence)).collect();
                 let end = committed.get(REPORTED_SESSIONS - 1).map_or(u64::MAX, |id| id.session);
-                for (id, (RequestId { session, sequence }, decision)) in &requests {
-                    let wrong = match decision.filter(|_| *session <= end) {
-                        Some(Decision::Commit) if last.get(session) < Some(sequence) => "has not committed",
-                        // A request that aborted in an earlier epoch may have begun again.
-                        Some(Decision::Abort)
-                            if id.epoch + 1 == *epoch && last.get(session) == Some(sequence) =>
-                        {
-                            "has committed"
-                        }
-                        _ => continue,
+                for ((session, is_commit), (sequence, id)) in decided.range(..=(end, true)) {
+                    // A request that aborted in an earlier epoch may have begun again.
+                    let wrong = if *is_commit && last.get(session) < Some(sequence) {
+                        "has not committed"
+                    } else if !is_commit && id.epoch + 1 == *epoch && last.get(session) == Some(sequence) {
+                        "has committed"
+                    } else {
+                        continue;
                     };
                     return Err(format!("after a restart, {node} says that the request of {id} {wrong}"));
                 }

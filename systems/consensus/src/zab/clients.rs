@@ -56,6 +56,11 @@ struct Waiting {
 }
 
 impl Clients {
+    /// No clients yet, and this state.
+    pub(super) fn new(tree: Tree) -> Clients {
+        Clients { tree, ..Clients::default() }
+    }
+
     /// Connects the client, unless it is connected already. Returns whether the server can serve it.
     ///
     /// The state that a client sees never goes back: a server that is behind it does not accept it.

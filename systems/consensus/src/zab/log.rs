@@ -4,6 +4,9 @@
 //! assigns each zxid only once, a follower has the leader's history before it gets anything new, and a
 //! channel loses and reorders nothing.
 
+use rashomon_kit::SharedList;
+use serde::{Deserialize, Serialize};
+
 use super::protocol::{Epoch, Transaction, Zxid};
 
 /// Maximum number of bytes of transactions in a message.
@@ -12,8 +15,8 @@ const MAX_BYTES: usize = 6 << 10;
 const MAX_EPOCHS: usize = 300;
 
 /// A history.
-#[derive(Debug, Default)]
-pub(super) struct Log(Vec<Transaction>);
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub(super) struct Log(SharedList<Transaction>);
 
 impl Log {
     /// The last transaction.
@@ -27,13 +30,14 @@ impl Log {
     }
 
     /// The transactions after `after`, up to and including `to`.
-    pub(super) fn range(&self, after: Zxid, to: Zxid) -> &[Transaction] {
-        let end = self.place(to);
-        &self.0[self.place(after).min(end)..end]
+    pub(super) fn range(&self, after: Zxid, to: Zxid) -> impl Iterator<Item = &Transaction> {
+        self.0.range(self.place(after)..self.place(to))
     }
 
     pub(super) fn append(&mut self, transactions: impl IntoIterator<Item = Transaction>) {
-        self.0.extend(transactions);
+        for transaction in transactions {
+            self.0.push(transaction);
+        }
     }
 
     /// Removes everything after `to`.
@@ -41,21 +45,22 @@ impl Log {
         self.0.truncate(self.place(to));
     }
 
+    /// The last transaction of an epoch before this one, if there is any.
+    fn last_before(&self, epoch: Epoch) -> Option<Zxid> {
+        let count = self.0.partition_point(|transaction| transaction.zxid.epoch < epoch);
+        Some(self.0[count.checked_sub(1)?].zxid)
+    }
+
     /// The last transaction of an epoch, if there is any.
     fn end_of(&self, epoch: Epoch) -> Option<Zxid> {
-        let count = self.0.partition_point(|transaction| transaction.zxid.epoch <= epoch);
-        self.0[..count].last().map(|last| last.zxid).filter(|last| last.epoch == epoch)
+        self.last_before(Epoch(epoch.0 + 1)).filter(|last| last.epoch == epoch)
     }
 
     /// The last transaction of each epoch, the latest ones only.
     pub(super) fn ends(&self) -> Vec<Zxid> {
-        let mut ends: Vec<Zxid> = self
-            .0
-            .chunk_by(|one, two| one.zxid.epoch == two.zxid.epoch)
-            .rev()
-            .take(MAX_EPOCHS)
-            .filter_map(|epoch| epoch.last().map(|last| last.zxid))
-            .collect();
+        let last = self.0.last().map(|transaction| transaction.zxid);
+        let ends = std::iter::successors(last, |end| self.last_before(end.epoch));
+        let mut ends: Vec<Zxid> = ends.take(MAX_EPOCHS).collect();
         ends.reverse();
         ends
     }
@@ -127,7 +132,7 @@ mod tests {
         let batches = log.batches(zxid(1, 100));
         assert!(batches.len() > 1);
         assert!(batches.iter().all(|batch| serde_json::to_vec(batch).unwrap().len() <= MAX_BYTES + 2));
-        assert_eq!(batches.concat(), log.range(zxid(1, 100), log.last()));
+        assert!(batches.iter().flatten().eq(log.range(zxid(1, 100), log.last())));
         assert!(log.batches(log.last()).is_empty());
     }
 }

@@ -97,7 +97,7 @@
 //!
 //! # What is left out
 //!
-//! - Snapshots: a server that starts reads its whole log. The log stays small enough in a test run.
+//! - Old transactions are never deleted, so a leader never has to send its snapshot to a follower.
 //! - Reconfiguration: the set of servers is fixed.
 //! - Several outstanding requests of a client. A write that timed out may take effect after the client's
 //!   later requests, which ZooKeeper's FIFO client order forbids (ATC 2.3).
@@ -111,6 +111,8 @@
 //!   that already has that history is elected.
 //! - If a server has accepted a later epoch than the leader's, the leader returns to the election. Otherwise
 //!   that server could never join, since it refuses earlier epochs.
+//! - A server takes a snapshot of its tree when it has delivered many transactions at once, as after a restart.
+//!   ZooKeeper takes one after a fixed number of transactions.
 //! - An observer gets proposals and commits like a follower. ZooKeeper sends it only committed transactions
 //!   (INFORM).
 //! - A path can have children without having a node. In ZooKeeper, a parent is created first and deleted
@@ -166,6 +168,7 @@ mod system;
 #[cfg(test)]
 mod golden;
 
+pub use node::Snapshot;
 pub use protocol::{
     Answer, Ask, Change, Client, Epoch, Message, Mode, Packet, Probe, Record, Refusal, Reply, Request,
     SessionId, Stat, Stored, Timer, Transaction, View, Vote, ZabProtocol, Znode, Zxid,

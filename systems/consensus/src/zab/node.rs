@@ -1,8 +1,9 @@
 //! A server: what it has on disk, and its role.
 
-use rashomon_core::rpc::RpcError;
+use rashomon_core::rpc::{RequestId, RpcError};
 use rashomon_core::{Node, NodeId, Ticket};
-use rashomon_kit::few;
+use rashomon_kit::{few, snapshot_after_replay};
+use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 use tracing::{info, warn};
 
@@ -17,7 +18,7 @@ use super::protocol::{
     ZabProtocol, Zxid,
 };
 use super::system::{Config, Cx};
-use rashomon_core::rpc::RequestId;
+use super::tree::Tree;
 
 /// The role of a server.
 #[derive(Debug)]
@@ -45,21 +46,33 @@ pub(super) struct Server {
     pub(super) role: Role,
 }
 
+/// What a server has on disk.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Snapshot {
+    accepted: Epoch,
+    current: Epoch,
+    log: Log,
+    /// The state after a part of the history that is committed.
+    tree: Tree,
+}
+
 impl Server {
     /// Rebuilds a server from its records.
     pub(super) fn boot(config: Config, records: Vec<Record>) -> Server {
-        let (mut accepted, mut current, mut log) = (Epoch::default(), Epoch::default(), Log::default());
+        let mut disk = Snapshot::default();
         for record in records {
             match record {
-                Record::Accepted(epoch) => accepted = epoch,
-                Record::Current(epoch) => current = epoch,
-                Record::Append(transactions) => log.append(transactions),
-                Record::Truncate(to) => log.truncate(to),
+                Record::Accepted(epoch) => disk.accepted = epoch,
+                Record::Current(epoch) => disk.current = epoch,
+                Record::Append(transactions) => disk.log.append(transactions),
+                Record::Truncate(to) => disk.log.truncate(to),
+                Record::Snapshot(snapshot) => disk = *snapshot,
             }
         }
+        let Snapshot { accepted, current, log, tree } = disk;
         let vote = Vote { epoch: current, last: log.last(), candidate: config.me };
         let election = Election::new(vote);
-        Server { config, accepted, current, log, clients: Clients::default(), election, role: Role::Looking }
+        Server { config, accepted, current, log, clients: Clients::new(tree), election, role: Role::Looking }
     }
 
     /// What the server has persisted.
@@ -69,12 +82,17 @@ impl Server {
 
     /// Delivers the transactions up to this one, which are committed.
     pub(super) fn deliver(&mut self, to: Zxid, cx: &mut Cx<'_>) {
-        let from = self.clients.zxid();
-        for (transaction, place) in self.log.range(from, to).iter().zip(self.log.place(from) + 1..) {
+        let (from, mut delivered) = (self.clients.zxid(), 0);
+        for (transaction, place) in self.log.range(from, to).zip(self.log.place(from) + 1..) {
             let Transaction { zxid, origin, change } = transaction.clone();
             cx.probe(Probe::Deliver { place: place as u64, zxid, origin, change });
             self.clients.apply(transaction, cx);
+            delivered += 1;
         }
+        snapshot_after_replay(delivered, cx, || {
+            let (log, tree) = (self.log.clone(), self.clients.tree.clone());
+            Record::Snapshot(Box::new(Snapshot { accepted: self.accepted, current: self.current, log, tree }))
+        });
     }
 
     fn is_serving(&self) -> bool {

@@ -9,6 +9,8 @@ use rashomon_kit::kv::key;
 use rashomon_kit::{Frame, debug_as_display, display_inner};
 use serde::{Deserialize, Serialize};
 
+use super::node::Snapshot;
+
 /// The message, timer and record types of Zab.
 #[derive(Clone, Copy, Debug)]
 pub struct ZabProtocol;
@@ -266,6 +268,8 @@ pub enum Record {
     Append(Vec<Transaction>),
     /// Its history ends with this transaction. Those after it are gone.
     Truncate(Zxid),
+    /// The state after all earlier records.
+    Snapshot(Box<Snapshot>),
 }
 
 /// What a server has on disk.

@@ -6,10 +6,13 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use rashomon_kit::SharedMap;
+use serde::{Deserialize, Serialize};
+
 use super::protocol::{Ask, Change, Mode, Refusal, SessionId, Stat, Transaction, Znode, Zxid};
 
 /// What was last done at a path.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 struct Place {
     modified: Zxid,
     /// None if the node was deleted.
@@ -17,11 +20,11 @@ struct Place {
 }
 
 /// The nodes directly below a path.
-#[derive(Clone, Debug, Default)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 struct Children {
     /// When a child was last created or deleted.
     modified: Zxid,
-    names: BTreeSet<String>,
+    names: SharedMap<String, ()>,
 }
 
 /// The name under which clients watch the children of a path.
@@ -34,11 +37,11 @@ pub(super) fn is_list(name: &str) -> bool {
 }
 
 /// The state after some transactions.
-#[derive(Clone, Debug, Default)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct Tree {
-    places: BTreeMap<String, Place>,
+    places: SharedMap<String, Place>,
     /// The children of each path that has had any, by the [name of their list](list_of).
-    lists: BTreeMap<String, Children>,
+    lists: SharedMap<String, Children>,
     sessions: BTreeSet<SessionId>,
     /// The paths at which each session has created ephemeral nodes. They may have been deleted since.
     ephemerals: BTreeMap<SessionId, BTreeSet<String>>,
@@ -71,7 +74,8 @@ impl Tree {
 
     /// The names of the nodes directly below a path.
     pub(super) fn children(&self, parent: &str) -> Vec<String> {
-        self.lists.get(&list_of(parent)).into_iter().flat_map(|list| list.names.iter().cloned()).collect()
+        let names = self.lists.get(&list_of(parent)).into_iter().flat_map(|list| list.names.iter());
+        names.map(|(name, ())| name.clone()).collect()
     }
 
     /// Whether anything has changed at a path, or in a list of children, since this state.
@@ -149,10 +153,14 @@ impl Tree {
         }
         self.places.insert(path.to_owned(), Place { modified: self.zxid, node });
         let (parent, name) = path.rsplit_once('/')?;
-        let list = self.lists.entry(list_of(parent)).or_default();
-        let has_changed = if exists { list.names.insert(name.to_owned()) } else { list.names.remove(name) };
-        if !has_changed {
+        let list = self.lists.get_or_default(&list_of(parent));
+        if list.names.get(name).is_some() == exists {
             return None;
+        }
+        if exists {
+            list.names.insert(name.to_owned(), ());
+        } else {
+            list.names.remove(name);
         }
         list.modified = self.zxid;
         Some(list_of(parent))

@@ -5,6 +5,7 @@ use std::collections::VecDeque;
 use rand::RngExt;
 use rashomon_core::{Node, NodeId, Ticket};
 use rashomon_kit::ledger::{Ledger, Request};
+use rashomon_kit::snapshot_after_replay;
 use serde_json::{Value, json};
 
 use super::protocol::{BalancerProtocol, Cx, Message, Probe, Record, Timer};
@@ -16,16 +17,20 @@ const MAX_CONNECTIONS: usize = 1024;
 #[derive(Debug, Default)]
 pub(super) struct Backend {
     ledger: Ledger,
+    /// The number of records that it has read at its start.
+    replayed: usize,
     /// Each connection with the number of its last call; the most recently used one first.
     connections: VecDeque<(u64, u64)>,
 }
 
 impl Backend {
     pub(super) fn boot(records: Vec<Record>) -> Backend {
-        let mut backend = Backend::default();
+        let mut backend = Backend { replayed: records.len(), ..Backend::default() };
         for record in records {
-            if let Record::Entry(entry) = record {
-                backend.ledger.push(entry);
+            match record {
+                Record::Entry(entry) => backend.ledger.push(entry),
+                Record::Ledger(snapshot) => backend.ledger = snapshot,
+                Record::Weights(_) => {}
             }
         }
         backend
@@ -40,6 +45,10 @@ impl Backend {
 }
 
 impl Node<BalancerProtocol> for Backend {
+    fn on_start(&mut self, cx: &mut Cx<'_>) {
+        snapshot_after_replay(self.replayed, cx, || Record::Ledger(self.ledger.clone()));
+    }
+
     fn on_message(&mut self, balancer: NodeId, message: Message, cx: &mut Cx<'_>) {
         match message {
             Message::Check { round } => cx.send(balancer, Message::Healthy { round }),

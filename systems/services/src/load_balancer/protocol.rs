@@ -2,7 +2,7 @@
 #![expect(missing_docs, reason = "the documentation of each variant explains its fields")]
 
 use rashomon_core::{Context, NodeId, Protocol};
-use rashomon_kit::ledger::{Entry, Reply, Request};
+use rashomon_kit::ledger::{Entry, Ledger, Reply, Request};
 use serde::{Deserialize, Serialize};
 
 pub(super) type Cx<'a> = Context<'a, BalancerProtocol>;
@@ -61,6 +61,8 @@ pub enum Record {
     Weights(Vec<u32>),
     /// An entry of a backend's ledger.
     Entry(Entry),
+    /// A snapshot of that ledger.
+    Ledger(Ledger),
 }
 
 /// Events that nodes report about themselves to the harness, which checks the invariants against them.

@@ -7,6 +7,7 @@ use rashomon_core::rpc::RpcError;
 use rashomon_core::{Node, NodeId, Ticket};
 use rashomon_kit::few;
 use rashomon_kit::ledger::Ledger;
+use rashomon_kit::snapshot_after_replay;
 use serde_json::{Value, json};
 
 use super::protocol::{Cx, MeshProtocol, Message, Probe, Record, Reply, Request, Timer};
@@ -19,25 +20,30 @@ const MAX_CONNECTIONS: usize = 1024;
 pub(super) struct Backend {
     sidecar: Sidecar,
     ledger: Ledger,
+    /// The number of records that it has read at its start.
+    replayed: usize,
     /// The connections that wait for their call, the latest first.
     connections: VecDeque<u64>,
 }
 
 impl Backend {
     pub(super) fn boot(sidecar: Sidecar, records: Vec<Record>) -> Backend {
-        let mut ledger = Ledger::default();
+        let (mut ledger, replayed) = (Ledger::default(), records.len());
         for record in records {
-            if let Record::Entry(entry) = record {
-                ledger.push(entry);
+            match record {
+                Record::Entry(entry) => ledger.push(entry),
+                Record::Ledger(snapshot) => ledger = snapshot,
+                Record::Rules(_) => {}
             }
         }
-        Backend { sidecar, ledger, connections: VecDeque::new() }
+        Backend { sidecar, ledger, replayed, connections: VecDeque::new() }
     }
 }
 
 impl Node<MeshProtocol> for Backend {
     fn on_start(&mut self, cx: &mut Cx<'_>) {
         self.sidecar.start(cx);
+        snapshot_after_replay(self.replayed, cx, || Record::Ledger(self.ledger.clone()));
     }
 
     fn on_message(&mut self, from: NodeId, message: Message, cx: &mut Cx<'_>) {

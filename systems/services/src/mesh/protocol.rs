@@ -6,7 +6,7 @@ use std::fmt;
 
 use rashomon_core::{Context, NodeId, Protocol, variant_name};
 use rashomon_kit::debug_as_display;
-use rashomon_kit::ledger::{Action, Call, Entry};
+use rashomon_kit::ledger::{Action, Call, Entry, Ledger};
 use serde::{Deserialize, Serialize};
 
 use super::rules::{Cluster, Configuration, Rules};
@@ -110,6 +110,8 @@ pub enum Record {
     Rules(Rules),
     /// An entry of a backend's ledger.
     Entry(Entry),
+    /// A snapshot of that ledger.
+    Ledger(Ledger),
 }
 
 /// A request of a client or of an operator.

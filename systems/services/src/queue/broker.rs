@@ -6,13 +6,14 @@ use std::sync::Arc;
 use rashomon_core::rpc::{ErrorCode, RequestId, RpcError};
 use rashomon_core::{BootError, Node, NodeId, Ticket};
 use rashomon_kit::kv::{Excerpt, Hasher};
-use rashomon_kit::{few, few_entries};
+use rashomon_kit::{few, few_entries, snapshot_after_replay};
+use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 use tracing::{info, warn};
 
 use super::bugs::{ACK_BEFORE_REPLICATION, COMMIT_BEFORE_PROCESSING};
-use super::coordinator::{Coordinator, illegal_generation};
-use super::log::is_too_large;
+use super::coordinator::{Coordinator, Refusal};
+use super::log::{Log, is_too_large};
 use super::protocol::{
     Ask, BrokerEpoch, Generation, Message, Offset, Origin, PartitionId, PartitionState, Payload, Probe,
     ProducerId, QueueProtocol, Record, Reply, Request, Timer,
@@ -33,32 +34,64 @@ pub(super) struct Broker {
     replicas: Vec<Replica>,
     /// The state built from the committed records of the coordinator's partition.
     coordinator: Coordinator,
+    /// The number of records that it has read at its start.
+    replayed: usize,
+}
+
+/// What a broker has on disk.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Snapshot {
+    broker_epoch: BrokerEpoch,
+    /// The log and the high watermark of each partition.
+    partitions: Vec<(Log, Offset)>,
+    coordinator: Coordinator,
 }
 
 impl Broker {
     /// Rebuilds a broker from its disk.
     pub(super) fn boot(mut config: Config, records: Vec<Record>) -> Result<Broker, BootError> {
-        let starts = records.iter().filter(|record| matches!(record, Record::Start)).count();
-        config.broker_epoch = BrokerEpoch(starts as u64 + 1);
-        let config = Arc::new(config);
-        let replica = |partition| Replica::new(Arc::clone(&config), PartitionId(partition));
-        let mut replicas: Vec<Replica> = (0..=config.coordinator.0).map(replica).collect();
+        let replayed = records.len();
+        let mut disk = Snapshot {
+            broker_epoch: BrokerEpoch(0),
+            partitions: vec![Default::default(); usize::from(config.coordinator.0) + 1],
+            coordinator: Coordinator::new(config.coordinator.0),
+        };
         for record in records {
             match record {
-                Record::Start => {}
+                Record::Start => disk.broker_epoch.0 += 1,
+                Record::Snapshot(snapshot) => disk = *snapshot,
                 Record::Append { partition, entries, high_watermark } => {
-                    let replica = &mut replicas[usize::from(partition.0)];
-                    replica.log.append(entries);
-                    replica.high_watermark = high_watermark;
+                    let (log, committed) = &mut disk.partitions[usize::from(partition.0)];
+                    log.append(entries);
+                    *committed = high_watermark;
                 }
-                Record::Truncate { partition, to } => replicas[usize::from(partition.0)].log.truncate(to),
+                Record::Truncate { partition, to } => {
+                    disk.partitions[usize::from(partition.0)].0.truncate(to)
+                }
                 Record::Cluster { .. } => {
                     return Err(BootError("a broker's disk has a record of the controller".to_owned()));
                 }
             }
         }
-        let coordinator = Coordinator::new(config.coordinator.0);
-        Ok(Broker { config, replicas, coordinator })
+        config.broker_epoch = BrokerEpoch(disk.broker_epoch.0 + 1);
+        let config = Arc::new(config);
+        let replica = |(partition, (log, high_watermark))| {
+            Replica::new(Arc::clone(&config), PartitionId(partition), log, high_watermark)
+        };
+        let replicas = (0..).zip(disk.partitions).map(replica).collect();
+        Ok(Broker { config, replicas, coordinator: disk.coordinator, replayed })
+    }
+
+    fn snapshot(&self) -> Record {
+        Record::Snapshot(Box::new(Snapshot {
+            broker_epoch: self.config.broker_epoch,
+            partitions: self
+                .replicas
+                .iter()
+                .map(|replica| (replica.log.clone(), replica.high_watermark))
+                .collect(),
+            coordinator: self.coordinator.clone(),
+        }))
     }
 
     fn replica(&mut self, partition: PartitionId) -> &mut Replica {
@@ -154,13 +187,13 @@ impl Broker {
         for (offset, tickets) in std::mem::replace(&mut leadership.waiting, pending) {
             let outcome = match outcomes.remove(&offset) {
                 Some(outcome) => outcome,
-                None if is_coordinator => self.coordinator.outcome(&replica.log, offset, cx),
+                None if is_coordinator => self.coordinator.outcome(&replica.log, offset),
                 None => Ok(Reply::SendOk { offset }),
             };
             for ticket in tickets {
                 match outcome.clone() {
                     Ok(reply) => cx.reply(ticket, reply),
-                    Err(error) => cx.refuse(ticket, error),
+                    Err(refusal) => cx.refuse(ticket, refusal.into()),
                 }
             }
         }
@@ -205,11 +238,7 @@ impl Broker {
     fn poll(&self, offsets: BTreeMap<String, u64>) -> BTreeMap<String, Vec<(Offset, i64)>> {
         let poll = |(key, from): (String, u64)| {
             let replica = &self.replicas[usize::from(self.partition_of(&key).0)];
-            let records = replica.log.range(Offset(from), replica.high_watermark);
-            let messages = records.filter_map(|(offset, entry)| match &entry.payload {
-                Payload::Message { key: other, msg } if *other == key => Some((offset, *msg)),
-                _ => None,
-            });
+            let messages = replica.log.messages(&key, Offset(from), replica.high_watermark);
             let messages = messages.take(MAX_POLLED).collect();
             (key, messages)
         };
@@ -229,7 +258,7 @@ impl Broker {
             return cx.refuse(ticket, error);
         }
         if !self.coordinator.is_member(id.session, generation) {
-            return cx.refuse(ticket, illegal_generation());
+            return cx.refuse(ticket, Refusal::IllegalGeneration.into());
         }
         cx.probe(Probe::Heard { member: id.session, now: cx.now() });
         self.expect_member(id.session, cx);
@@ -295,6 +324,7 @@ impl Node<QueueProtocol> for Broker {
         info!("begins broker epoch {}; its logs end at {ends:?}", self.config.broker_epoch);
         cx.probe(self.logs());
         self.answer_committed(self.config.coordinator, cx);
+        snapshot_after_replay(self.replayed, cx, || self.snapshot());
         self.heartbeat(cx);
     }
 

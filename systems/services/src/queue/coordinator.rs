@@ -7,7 +7,9 @@
 use std::collections::BTreeMap;
 
 use rashomon_core::rpc::{ErrorCode, RpcError};
+use rashomon_kit::SharedMap;
 use rashomon_kit::kv::{Digest, Hasher};
+use serde::{Deserialize, Serialize};
 
 use super::bugs::REBALANCE_DELIVERS_TWICE;
 use super::log::Log;
@@ -15,10 +17,28 @@ use super::protocol::{Entry, Generation, Offset, Payload, Probe, ProducerId, Rep
 use super::system::Cx;
 
 /// The outcome of a request.
-pub(super) type Outcome = Result<Reply, RpcError>;
+pub(super) type Outcome = Result<Reply, Refusal>;
+
+/// Why a record has no reply.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(super) enum Refusal {
+    /// It comes from a member of an old generation. It has no effect, and the member must subscribe again.
+    IllegalGeneration,
+    /// No client waits for it.
+    Misplaced,
+}
+
+impl From<Refusal> for RpcError {
+    fn from(refusal: Refusal) -> RpcError {
+        match refusal {
+            Refusal::IllegalGeneration => RpcError::new(ErrorCode::PreconditionFailed, "illegal generation"),
+            Refusal::Misplaced => RpcError::new(ErrorCode::Crash, "not a request to the coordinator"),
+        }
+    }
+}
 
 /// The state after some records of the coordinator's log.
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct Coordinator {
     /// How many partitions the group shares.
     partitions: u16,
@@ -28,9 +48,11 @@ pub(super) struct Coordinator {
     /// The client processes in the group, in the order in which they joined.
     members: Vec<u64>,
     /// The last offset that was processed, by key.
-    pub(super) offsets: BTreeMap<String, u64>,
+    pub(super) offsets: SharedMap<String, u64>,
     /// The epoch of the latest process that uses each producer's name.
     pub(super) producers: BTreeMap<String, u64>,
+    /// The offset and the outcome of each client's last record. A client repeats only its last request.
+    outcomes: SharedMap<ProducerId, (Offset, Outcome)>,
 }
 
 impl Coordinator {
@@ -70,14 +92,24 @@ impl Coordinator {
         cx: &mut Cx<'_>,
     ) -> Vec<(Offset, Outcome)> {
         let committed = log.range(self.applied, high_watermark);
-        committed.map(|(offset, entry)| (offset, self.apply(offset, entry, cx))).collect()
+        let mut outcomes = Vec::new();
+        for (offset, entry) in committed {
+            let outcome = self.apply(offset, entry, cx);
+            if let Some(origin) = &entry.origin {
+                self.outcomes.insert(origin.producer.clone(), (offset, outcome.clone()));
+            }
+            outcomes.push((offset, outcome));
+        }
+        outcomes
     }
 
     /// The outcome of a record that is applied already, for a client that repeats its request.
-    pub(super) fn outcome(&self, log: &Log, offset: Offset, cx: &mut Cx<'_>) -> Outcome {
-        let mut past = Coordinator::new(self.partitions);
-        let outcomes = past.apply_committed(log, Offset(offset.0 + 1), cx);
-        outcomes.into_iter().last().map_or_else(|| Err(misplaced()), |(_, outcome)| outcome)
+    pub(super) fn outcome(&self, log: &Log, offset: Offset) -> Outcome {
+        let origin = log.range(offset, Offset(offset.0 + 1)).find_map(|(_, entry)| entry.origin.as_ref());
+        match origin.and_then(|origin| self.outcomes.get(&origin.producer)) {
+            Some((last, outcome)) if *last == offset => outcome.clone(),
+            _ => Err(Refusal::Misplaced),
+        }
     }
 
     fn apply(&mut self, offset: Offset, entry: &Entry, cx: &mut Cx<'_>) -> Outcome {
@@ -86,7 +118,7 @@ impl Coordinator {
         match &entry.payload {
             Payload::Commit { generation, offsets } => self.commit(offset, client, *generation, offsets, cx),
             Payload::Join => {
-                let Some(ProducerId::Session(member)) = client else { return Err(misplaced()) };
+                let Some(ProducerId::Session(member)) = client else { return Err(Refusal::Misplaced) };
                 if !self.members.contains(member) {
                     self.members.push(*member);
                     self.rebalance(offset, cx);
@@ -99,14 +131,14 @@ impl Coordinator {
                 if self.members.len() < before {
                     self.rebalance(offset, cx);
                 }
-                Err(misplaced())
+                Err(Refusal::Misplaced)
             }
             Payload::InitProducer(name) => {
                 let epoch = self.producers.entry(name.clone()).or_default();
                 *epoch += 1;
                 Ok(Reply::InitProducerOk { epoch: *epoch })
             }
-            Payload::Message { .. } => Err(misplaced()),
+            Payload::Message { .. } => Err(Refusal::Misplaced),
         }
     }
 
@@ -138,22 +170,14 @@ impl Coordinator {
             let is_member =
                 matches!(client, Some(ProducerId::Session(session)) if self.is_member(*session, generation));
             if !is_member && !cx.has(REBALANCE_DELIVERS_TWICE) {
-                return Err(illegal_generation());
+                return Err(Refusal::IllegalGeneration);
             }
             cx.probe(Probe::Group { at, generation, members: self.members.len() });
         }
         cx.probe(Probe::Offsets { at, offsets: offsets.clone() });
-        self.offsets.extend(offsets.iter().map(|(key, offset)| (key.clone(), *offset)));
+        for (key, offset) in offsets {
+            self.offsets.insert(key.clone(), *offset);
+        }
         Ok(Reply::CommitOffsetsOk)
     }
-}
-
-/// The error for a member of an old generation. Its request has no effect, and it must subscribe again.
-pub(super) fn illegal_generation() -> RpcError {
-    RpcError::new(ErrorCode::PreconditionFailed, "illegal generation")
-}
-
-/// The placeholder outcome of a record for which no client waits.
-fn misplaced() -> RpcError {
-    RpcError::new(ErrorCode::Crash, "not a request to the coordinator")
 }

@@ -1,8 +1,7 @@
 //! The log of a partition: records with the epochs of the leaders that appended them.
 
-use std::collections::BTreeMap;
-
-use serde::Serialize;
+use rashomon_kit::{SharedList, SharedMap};
+use serde::{Deserialize, Serialize};
 
 use super::protocol::{End, Entry, LeaderEpoch, Offset, Origin, Payload, ProducerId};
 
@@ -22,11 +21,13 @@ pub(super) fn is_too_large(payload: &Payload) -> bool {
 }
 
 /// A log. Epochs never fall along it.
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct Log {
-    entries: Vec<Entry>,
+    entries: SharedList<Entry>,
     /// The offsets of each producer's records. The last one shows whether a request is repeated (KIP-98).
-    producers: BTreeMap<ProducerId, Vec<Offset>>,
+    producers: SharedMap<ProducerId, SharedList<Offset>>,
+    /// The offset and the message of each key's records.
+    messages: SharedMap<String, SharedList<(Offset, i64)>>,
 }
 
 impl Log {
@@ -40,8 +41,7 @@ impl Log {
     /// answer to KIP-101's `OffsetsForLeaderEpoch`, as KIP-279 corrected it.
     pub(super) fn end_of(&self, epoch: LeaderEpoch) -> End {
         let count = self.entries.partition_point(|entry| entry.epoch <= epoch);
-        let epoch = self.entries[..count].last().map(|entry| entry.epoch).unwrap_or_default();
-        End { epoch, offset: Offset(count as u64) }
+        self.end_at(Offset(count as u64))
     }
 
     /// The end of the log if it had only the records before `to`.
@@ -54,7 +54,20 @@ impl Log {
     pub(super) fn range(&self, from: Offset, to: Offset) -> impl Iterator<Item = (Offset, &Entry)> {
         let end = (to.0 as usize).min(self.entries.len());
         let start = usize::try_from(from.0).unwrap_or(usize::MAX).min(end);
-        (start as u64..).map(Offset).zip(&self.entries[start..end])
+        (start as u64..).map(Offset).zip(self.entries.range(start..end))
+    }
+
+    /// The messages of a key from one offset up to another, with their offsets.
+    pub(super) fn messages(
+        &self,
+        key: &str,
+        from: Offset,
+        to: Offset,
+    ) -> impl Iterator<Item = (Offset, i64)> {
+        self.messages.get(key).into_iter().flat_map(move |messages| {
+            let position = |limit| messages.partition_point(|(offset, _)| *offset < limit);
+            messages.range(position(from)..position(to)).copied()
+        })
     }
 
     /// As many records from `from` on as fit into a message.
@@ -71,9 +84,12 @@ impl Log {
 
     pub(super) fn append(&mut self, entries: Vec<Entry>) {
         for entry in entries {
+            let offset = self.end().offset;
             if let Some(origin) = &entry.origin {
-                let offset = self.end().offset;
-                self.producers.entry(origin.producer.clone()).or_default().push(offset);
+                self.producers.get_or_default(&origin.producer).push(offset);
+            }
+            if let Payload::Message { key, msg } = &entry.payload {
+                self.messages.get_or_default(key).push((offset, *msg));
             }
             self.entries.push(entry);
         }
@@ -82,14 +98,21 @@ impl Log {
     /// Removes the records from `to` on.
     pub(super) fn truncate(&mut self, to: Offset) {
         let kept = (to.0 as usize).min(self.entries.len());
-        for origin in self.entries.drain(kept..).filter_map(|entry| entry.origin) {
-            self.producers.entry(origin.producer).or_default().pop();
+        for entry in self.entries.range(kept..usize::MAX) {
+            if let Some(origin) = &entry.origin {
+                self.producers.get_or_default(&origin.producer).pop();
+            }
+            if let Payload::Message { key, .. } = &entry.payload {
+                self.messages.get_or_default(key).pop();
+            }
         }
+        self.entries.truncate(kept);
     }
 
     /// The requests of a producer with the offsets of their records, the latest first.
     fn requests_of(&self, producer: &ProducerId) -> impl Iterator<Item = (&Origin, Offset)> {
-        let offsets = self.producers.get(producer).into_iter().flatten().rev();
+        let offsets =
+            self.producers.get(producer).into_iter().flat_map(|offsets| offsets.range(0..usize::MAX).rev());
         offsets.filter_map(|offset| Some((self.entries[offset.0 as usize].origin.as_ref()?, *offset)))
     }
 

@@ -109,10 +109,13 @@
 //! The high watermark is stored beside the records. It may be too low after a restart, which delays answers
 //! and breaks nothing.
 //!
+//! A broker that has replayed many records at its start takes a snapshot, like Kafka's recovery point. The
+//! next start replays only what follows.
+//!
 //! # What is left out
 //!
 //! - The controller is one node. In Kafka it is a Raft group, whose protocol the system `raft` shows.
-//! - A log is never shortened, neither by age nor by compaction. It stays small enough in a test run.
+//! - A log is never shortened, neither by age nor by compaction, since the workloads look for every message.
 //! - Kafka's `min.insync.replicas`, which refuses writes when too few replicas are in sync. One replica is
 //!   enough here, since it has every record on disk.
 //! - Transactions over several partitions. There is one group, and leaders are not moved back to balance the
@@ -170,6 +173,7 @@ mod system;
 #[cfg(test)]
 mod golden;
 
+pub use broker::Snapshot;
 pub use protocol::{
     Ask, BrokerEpoch, End, Entry, Generation, LeaderEpoch, Message, Offset, Origin, PartitionId,
     PartitionState, Payload, Probe, ProducerId, QueueProtocol, Record, Records, Reply, Request, Timer,

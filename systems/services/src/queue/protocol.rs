@@ -9,6 +9,8 @@ use rashomon_kit::kv::{Digest, Excerpt, key};
 use rashomon_kit::{debug_as_display, display_inner, names};
 use serde::{Deserialize, Deserializer, Serialize};
 
+use super::broker::Snapshot;
+
 /// The message, timer and record types of the queue.
 #[derive(Clone, Copy, Debug)]
 pub struct QueueProtocol;
@@ -257,8 +259,10 @@ pub enum Record {
         /// The state of each partition.
         partitions: Vec<PartitionState>,
     },
-    /// Broker: it starts. The number of these records is its epoch.
+    /// Broker: it starts, with the next epoch.
     Start,
+    /// Broker: the state after all earlier records.
+    Snapshot(Box<Snapshot>),
     /// Broker: records at the end of a log.
     Append {
         /// The partition.
@@ -425,7 +429,7 @@ fn producer<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Option<(String
 }
 
 /// The answer to a request that succeeded.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(tag = "type", rename_all = "snake_case")]
 pub enum Reply {
     /// The reply to `send`.

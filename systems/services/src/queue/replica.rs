@@ -60,13 +60,18 @@ struct Progress {
 }
 
 impl Replica {
-    /// A replica with an empty log.
-    pub(super) fn new(config: Arc<Config>, partition: PartitionId) -> Replica {
+    /// A replica that starts with this log.
+    pub(super) fn new(
+        config: Arc<Config>,
+        partition: PartitionId,
+        log: Log,
+        high_watermark: Offset,
+    ) -> Replica {
         Replica {
             config,
             partition,
-            log: Log::default(),
-            high_watermark: Offset::default(),
+            log,
+            high_watermark,
             state: PartitionState::default(),
             inherited: End::default(),
             leadership: None,

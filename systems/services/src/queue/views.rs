@@ -65,8 +65,7 @@ fn committed_records() -> StateView<Probe> {
 }
 
 fn consumer_offsets() -> StateView<Probe> {
-    // Every broker applies the coordinator's log, and some records again for clients that repeat their
-    // requests.
+    // Every broker applies the coordinator's log, and some records again after a restart.
     let mut applied: Option<Offset> = None;
     StateView::new(
         "Consumer offsets",

@@ -1,33 +1,42 @@
 //! The saga log: the steps and the state of every saga.
 
-use std::collections::BTreeMap;
+use std::collections::BTreeSet;
 
-use rashomon_kit::Journaled;
+use rashomon_kit::SharedMap;
 use rashomon_kit::ledger::{Action, Entry};
+use serde::{Deserialize, Serialize};
 
 use super::protocol::{Record, State, Steps};
 use super::system::PAYMENT;
 
-/// The sagas by their ids. One that has ended keeps its steps, since its id must not be used for others.
-#[derive(Debug, Default)]
-pub(super) struct SagaLog(BTreeMap<u64, (State, Steps)>);
+/// The saga log.
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+pub struct SagaLog {
+    /// The sagas by their ids. One that has ended keeps its steps, since its id must not be used for others.
+    sagas: SharedMap<u64, (State, Steps)>,
+    running: BTreeSet<u64>,
+}
 
 impl SagaLog {
     pub(super) fn state(&self, id: u64) -> Option<State> {
-        Some(self.0.get(&id)?.0)
+        Some(self.sagas.get(&id)?.0)
     }
 
     pub(super) fn steps(&self, id: u64) -> Option<&Steps> {
-        Some(&self.0.get(&id)?.1)
+        Some(&self.sagas.get(&id)?.1)
+    }
+
+    fn steps_of(&self, entry: Entry) -> &Steps {
+        self.steps(entry.id).expect("a command belongs to a saga of the log")
     }
 
     pub(super) fn running(&self) -> Vec<u64> {
-        self.0.keys().copied().filter(|id| self.next(*id).is_some()).collect()
+        self.running.iter().copied().collect()
     }
 
     /// The service that a saga waits for, and the step or compensation that the service must run.
     pub(super) fn next(&self, id: u64) -> Option<(usize, Entry)> {
-        let (state, steps) = self.0.get(&id)?;
+        let (state, steps) = self.sagas.get(&id)?;
         let (step, action) = match *state {
             State::Doing(step) => (step, Action::Do),
             State::Undoing(step) => (step, Action::Undo),
@@ -41,13 +50,13 @@ impl SagaLog {
     /// have run. It cannot if they include a payment.
     pub(super) fn can_abort(&self, entry: Entry, steps: usize) -> bool {
         entry.action == Action::Do
-            && self.0[&entry.id].1[..steps].iter().all(|(service, _)| *service != PAYMENT)
+            && self.steps_of(entry)[..steps].iter().all(|(service, _)| *service != PAYMENT)
     }
 
     /// The state after the result of a command.
     pub(super) fn after(&self, entry: Entry, succeeded: bool) -> State {
         match (entry.action, succeeded) {
-            (Action::Do, true) if entry.step + 1 == self.0[&entry.id].1.len() => State::Committed,
+            (Action::Do, true) if entry.step + 1 == self.steps_of(entry).len() => State::Committed,
             (Action::Do, true) => State::Doing(entry.step + 1),
             (Action::Do, false) | (Action::Undo, _) => {
                 entry.step.checked_sub(1).map_or(State::Compensated, State::Undoing)
@@ -57,27 +66,27 @@ impl SagaLog {
 
     /// The number of sagas, running or ended.
     pub(super) fn count(&self) -> usize {
-        self.0.len()
+        self.sagas.len()
     }
-}
 
-impl Journaled for SagaLog {
-    type Record = Record;
-
-    fn apply(&mut self, record: &Record) {
+    pub(super) fn apply(&mut self, record: Record) {
         match record {
-            Record::Begin { id, steps } => drop(self.0.insert(*id, (State::Doing(0), steps.clone()))),
-            Record::State { id, state } => drop(self.0.entry(*id).and_modify(|saga| saga.0 = *state)),
-            Record::Handled { .. } | Record::Published(_) => {}
+            Record::Begin { id, steps } => self.set(id, State::Doing(0), steps),
+            Record::State { id, state } => {
+                if let Some(steps) = self.steps(id) {
+                    self.set(id, state, steps.clone());
+                }
+            }
+            Record::Sagas(snapshot) => *self = snapshot,
+            Record::Handled { .. } | Record::Published(_) | Record::Database(_) => {}
         }
     }
 
-    fn snapshot(&self) -> Vec<Record> {
-        let mut records = Vec::new();
-        for (&id, (state, steps)) in &self.0 {
-            records.push(Record::Begin { id, steps: steps.clone() });
-            records.push(Record::State { id, state: *state });
-        }
-        records
+    fn set(&mut self, id: u64, state: State, steps: Steps) {
+        self.sagas.insert(id, (state, steps));
+        match state {
+            State::Doing(_) | State::Undoing(_) => self.running.insert(id),
+            State::Committed | State::Compensated => self.running.remove(&id),
+        };
     }
 }

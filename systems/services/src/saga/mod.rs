@@ -87,6 +87,7 @@ mod breaker;
 mod log;
 mod orchestrator;
 
+mod database;
 mod service;
 
 mod bugs;
@@ -97,5 +98,7 @@ mod figures;
 #[cfg(test)]
 mod tests;
 
+pub use database::Database;
+pub use log::SagaLog;
 pub use protocol::{Command, Key, Message, Probe, Record, SagaProtocol, State, Steps, Timer};
 pub use system::Saga;

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use rashomon_core::{Node, NodeId};
 use rashomon_kit::ledger::Entry;
-use rashomon_kit::{Journal, few, few_entries};
+use rashomon_kit::{few, few_entries, snapshot_after_replay};
 use serde_json::{Value, json};
 use tracing::{info, warn};
 
@@ -48,7 +48,9 @@ impl Pending {
 pub(super) struct Orchestrator {
     config: Config,
     directory: Directory,
-    log: Journal<SagaLog>,
+    log: SagaLog,
+    /// The number of records that it has read at its start.
+    replayed: usize,
     pending: Vec<Pending>,
     breakers: [Breaker; 3],
     /// The key that a retry has left behind for each service. Only a seeded bug sets it.
@@ -57,12 +59,21 @@ pub(super) struct Orchestrator {
 
 impl Orchestrator {
     pub(super) fn boot(config: Config, directory: Directory, records: Vec<Record>) -> Orchestrator {
-        let (log, breakers) = (Journal::restore(records), Default::default());
-        Orchestrator { config, directory, log, pending: Vec::new(), breakers, leftover_keys: [None; 3] }
+        let (mut log, replayed) = (SagaLog::default(), records.len());
+        for record in records {
+            log.apply(record);
+        }
+        let (pending, breakers, leftover_keys) = Default::default();
+        Orchestrator { config, directory, log, replayed, pending, breakers, leftover_keys }
+    }
+
+    fn append(&mut self, record: Record, cx: &mut Cx<'_>) {
+        self.log.apply(record.clone());
+        cx.persist(record);
     }
 
     fn begin(&mut self, id: u64, steps: Steps, cx: &mut Cx<'_>) {
-        self.log.append(Record::Begin { id, steps }, cx);
+        self.append(Record::Begin { id, steps }, cx);
         // Log a refusal for overload too. Otherwise a duplicate of the request could start the saga later.
         if self.pending.len() >= cx.limit(1024, 8) {
             return self.advance(id, State::Compensated, cx);
@@ -71,7 +82,7 @@ impl Orchestrator {
     }
 
     fn advance(&mut self, id: u64, state: State, cx: &mut Cx<'_>) {
-        self.log.append(Record::State { id, state }, cx);
+        self.append(Record::State { id, state }, cx);
         self.proceed(id, state, cx);
     }
 
@@ -164,6 +175,7 @@ impl Node<SagaProtocol> for Orchestrator {
             info!("recovers {} sagas; still running: {}", self.log.count(), few(self.log.running()));
         }
         cx.probe(Probe::Recover { running: self.log.running() });
+        snapshot_after_replay(self.replayed, cx, || Record::Sagas(self.log.clone()));
         for id in self.log.running() {
             let Some((service, entry)) = self.log.next(id) else { continue };
             if self.log.can_abort(entry, entry.step + 1) {

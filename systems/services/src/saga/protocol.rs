@@ -7,6 +7,9 @@ use rashomon_core::{Context, NodeId, Protocol};
 use rashomon_kit::ledger::{Action, Entry, Reply, Request};
 use serde::{Deserialize, Serialize};
 
+use super::database::Database;
+use super::log::SagaLog;
+
 pub(super) type Cx<'a> = Context<'a, SagaProtocol>;
 
 /// The interval of [`Timer::Tick`].
@@ -112,10 +115,14 @@ pub enum Record {
     Begin { id: u64, steps: Steps },
     /// In the saga log: a saga moves on.
     State { id: u64, state: State },
+    /// A snapshot of the saga log.
+    Sagas(SagaLog),
     /// At a service: one local transaction. `applied` says whether it adds the entry to the ledger.
     Handled { command: Command, applied: bool },
     /// At a service: an event has left the outbox.
     Published(Entry),
+    /// At a service: a snapshot.
+    Database(Database),
 }
 
 /// Events that nodes report about themselves to the harness, which checks the invariants against them.

@@ -1,15 +1,14 @@
 //! A service: local transactions with idempotency keys and an outbox.
 
-use std::collections::BTreeMap;
-
 use rashomon_core::{Node, NodeId, Ticket};
 use rashomon_kit::ledger::{Action, Entry, Ledger, Request};
-use rashomon_kit::{brief, few, few_entries};
+use rashomon_kit::{brief, few, few_entries, snapshot_after_replay};
 use serde_json::{Value, json};
 use tracing::info;
 
 use super::bugs::{COMPENSATION_OVERTAKES, EMPTY_COMPENSATION_FAILS, OUTBOX_NOT_RETRIED};
-use super::protocol::{Command, Cx, Key, Message, Probe, Record, SagaProtocol, TICK, Timer};
+use super::database::Database;
+use super::protocol::{Command, Cx, Message, Probe, Record, SagaProtocol, TICK, Timer};
 use super::registry::Directory;
 use super::system::Config;
 
@@ -17,13 +16,9 @@ use super::system::Config;
 pub(super) struct Service {
     orchestrator: NodeId,
     directory: Directory,
-    ledger: Ledger,
-    /// Its stock or money; `None` if it has no limit.
-    balance: Option<i64>,
-    /// The entry that came with each key, and whether it was applied.
-    handled: BTreeMap<Key, (Entry, bool)>,
-    /// The results that the orchestrator has not acknowledged: each entry, and whether it was applied.
-    outbox: Vec<(Entry, bool)>,
+    database: Database,
+    /// The number of records that it has read at its start.
+    replayed: usize,
     /// The commands that it works on.
     working: Vec<Command>,
 }
@@ -35,45 +30,20 @@ impl Service {
         balance: Option<i64>,
         records: Vec<Record>,
     ) -> Service {
-        let (ledger, handled, outbox, working) = Default::default();
-        let mut service = Service {
-            orchestrator: config.orchestrator,
-            directory,
-            ledger,
-            balance,
-            handled,
-            outbox,
-            working,
-        };
+        let (mut database, replayed) = (Database { balance, ..Database::default() }, records.len());
         for record in records {
-            service.apply(&record);
+            database.apply(record);
         }
-        service
-    }
-
-    fn apply(&mut self, record: &Record) {
-        match *record {
-            Record::Handled { command: Command { key, entry }, applied } => {
-                self.handled.extend(key.map(|key| (key, (entry, applied))));
-                self.outbox.push((entry, applied));
-                if applied {
-                    self.ledger.push(entry);
-                    let sign = if entry.action == Action::Do { -1 } else { 1 };
-                    self.balance = self.balance.map(|balance| balance + sign * i64::from(entry.amount));
-                }
-            }
-            Record::Published(entry) => self.outbox.retain(|(other, _)| *other != entry),
-            Record::Begin { .. } | Record::State { .. } => {}
-        }
+        Service { orchestrator: config.orchestrator, directory, database, replayed, working: Vec::new() }
     }
 
     fn commit(&mut self, record: Record, cx: &mut Cx<'_>) {
-        self.apply(&record);
+        self.database.apply(record.clone());
         cx.persist(record);
     }
 
     fn on_command(&mut self, command: Command, cx: &mut Cx<'_>) {
-        match command.key.and_then(|key| self.handled.get(&key)) {
+        match command.key.and_then(|key| self.database.handled.get(&key)) {
             Some((entry, _)) if *entry == command.entry => {
                 cx.send(self.orchestrator, Message::Accepted(*entry));
             }
@@ -90,8 +60,9 @@ impl Service {
     fn handle(&mut self, command: Command, cx: &mut Cx<'_>) {
         self.working.retain(|other| *other != command);
         let entry = command.entry;
-        let result = |action| self.handled.get(&(entry.id, entry.step, action)).map(|(_, applied)| *applied);
-        let applied = match (entry.action, self.balance) {
+        let result =
+            |action| self.database.handled.get(&(entry.id, entry.step, action)).map(|(_, applied)| *applied);
+        let applied = match (entry.action, self.database.balance) {
             (Action::Do, _) if result(Action::Undo).is_some() && !cx.has(COMPENSATION_OVERTAKES) => false,
             (Action::Do, Some(balance)) if i64::from(entry.amount) > balance.max(0) => {
                 cx.probe(Probe::Refused { entry, balance });
@@ -103,7 +74,7 @@ impl Service {
         };
         self.commit(Record::Handled { command, applied }, cx);
         if applied {
-            cx.probe(Probe::Applied { entry, balance: self.balance });
+            cx.probe(Probe::Applied { entry, balance: self.database.balance });
         }
         self.publish((entry, applied), cx);
     }
@@ -118,9 +89,11 @@ impl Service {
 
 impl Node<SagaProtocol> for Service {
     fn on_start(&mut self, cx: &mut Cx<'_>) {
-        if !self.handled.is_empty() {
-            info!("recovers {} commands, and {} events in its outbox", self.handled.len(), self.outbox.len());
+        let Database { handled, outbox, .. } = &self.database;
+        if !handled.is_empty() {
+            info!("recovers {} commands, and {} events in its outbox", handled.len(), outbox.len());
         }
+        snapshot_after_replay(self.replayed, cx, || Record::Database(self.database.clone()));
         self.directory.renew(cx);
         cx.set_timer(Timer::Tick, TICK);
     }
@@ -129,7 +102,7 @@ impl Node<SagaProtocol> for Service {
         match message {
             Message::Listed { round, nodes } => self.directory.update(round, nodes),
             Message::Command(command) => self.on_command(command, cx),
-            Message::Acknowledged(entry) if self.outbox.iter().any(|(other, _)| *other == entry) => {
+            Message::Acknowledged(entry) if self.database.outbox.iter().any(|(other, _)| *other == entry) => {
                 self.commit(Record::Published(entry), cx);
             }
             _ => {}
@@ -142,7 +115,7 @@ impl Node<SagaProtocol> for Service {
             Timer::Lease => self.directory.renew(cx),
             Timer::Tick => {
                 if self.directory.lists(self.orchestrator) && !cx.has(OUTBOX_NOT_RETRIED) {
-                    self.outbox.iter().for_each(|event| self.publish(*event, cx));
+                    self.database.outbox.iter().for_each(|event| self.publish(*event, cx));
                 }
                 cx.set_timer(Timer::Tick, TICK);
             }
@@ -150,25 +123,26 @@ impl Node<SagaProtocol> for Service {
     }
 
     fn on_request(&mut self, ticket: Ticket, request: Request, cx: &mut Cx<'_>) {
-        self.ledger.serve(ticket, &request, cx);
+        self.database.ledger.serve(ticket, &request, cx);
     }
 
     fn status(&self) -> Option<Probe> {
-        Some(Probe::Status { waiting: self.outbox.first().map(|(entry, _)| entry.id) })
+        Some(Probe::Status { waiting: self.database.outbox.first().map(|(entry, _)| entry.id) })
     }
 
     fn describe(&self) -> Option<Value> {
         let outbox = self
+            .database
             .outbox
             .iter()
             .map(|(entry, applied)| (entry, if *applied { "applied" } else { "not applied" }));
         Some(json!({
             "role": "service",
             "listed": self.directory.describe(),
-            "balance": self.balance,
+            "balance": self.database.balance,
             "working on": few(self.working.iter().map(|command| command.entry)),
-            "last applied": self.ledger.entries().last().map(brief),
-            "idempotency keys": self.handled.len(),
+            "last applied": self.database.ledger.entries().last().map(brief),
+            "idempotency keys": self.database.handled.len(),
             "outbox": few_entries(outbox),
         }))
     }

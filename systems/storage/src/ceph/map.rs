@@ -1,5 +1,7 @@
 //! The cluster map, and the intervals that follow from its history.
 
+use std::collections::BTreeMap;
+
 use rashomon_core::{NodeId, Seed};
 use rashomon_kit::{few_entries, names};
 use serde_json::Value;
@@ -81,8 +83,8 @@ pub(super) struct ClusterMap {
     pub(super) config: Config,
     increments: Vec<i64>,
     pub(super) osds: Vec<OsdState>,
-    /// What CRUSH selects for each group.
-    placement: Vec<Vec<usize>>,
+    /// What CRUSH selects for each group, by which OSDs are in. The same sets come again and again.
+    placements: BTreeMap<Vec<bool>, Vec<Vec<usize>>>,
     /// The current interval of each group, and the earlier ones that may have written.
     pub(super) current: Vec<Interval>,
     pub(super) past: Vec<Vec<Interval>>,
@@ -94,7 +96,7 @@ impl ClusterMap {
         ClusterMap {
             increments: Vec::new(),
             osds: vec![OsdState::default(); config.osds.len()],
-            placement: Vec::new(),
+            placements: BTreeMap::new(),
             current: vec![Interval::default(); config.groups],
             past: vec![Vec::new(); config.groups],
             config,
@@ -120,31 +122,30 @@ impl ClusterMap {
 
     pub(super) fn apply(&mut self, increment: i64) {
         self.increments.push(increment);
-        let (epoch, mut moves) = (self.epoch(), self.placement.is_empty());
+        let epoch = self.epoch();
         for (number, state) in self.osds.iter_mut().enumerate() {
             match Increment::decode(increment) {
                 Increment::Boot { osd, incarnation } if osd == number => {
                     if incarnation >> START_BITS != state.incarnation >> START_BITS {
                         state.disk_since = epoch;
                     }
-                    moves |= state.is_out;
                     *state = OsdState { is_up: true, is_out: false, incarnation, since: epoch, ..*state };
                 }
                 Increment::Down(osds) if osds >> number & 1 == 1 => {
                     (state.is_up, state.since) = (false, epoch);
                 }
-                Increment::Out(osds) if osds >> number & 1 == 1 => (state.is_out, moves) = (true, true),
+                Increment::Out(osds) if osds >> number & 1 == 1 => state.is_out = true,
                 Increment::Alive(osds) if osds >> number & 1 == 1 => state.up_thru = epoch,
                 _ => {}
             }
         }
         let Config { groups, size, min_size, osds: nodes, .. } = &self.config;
-        if moves {
-            let is_in: Vec<bool> = self.osds.iter().map(|osd| !osd.is_out).collect();
-            self.placement = (0..*groups).map(|group| crush::select(group, *size, &is_in)).collect();
-        }
+        let is_in: Vec<bool> = self.osds.iter().map(|osd| !osd.is_out).collect();
+        let placement = (self.placements.entry(is_in)).or_insert_with_key(|is_in| {
+            (0..*groups).map(|group| crush::select(group, *size, is_in)).collect()
+        });
         for (group, current) in self.current.iter_mut().enumerate() {
-            let up = || self.placement[group].iter().copied().filter(|osd| self.osds[*osd].is_up);
+            let up = || placement[group].iter().copied().filter(|osd| self.osds[*osd].is_up);
             let acting = || up().map(|osd| nodes[osd]);
             if !acting().eq(current.acting.iter().copied()) || up().any(|osd| self.osds[osd].since == epoch) {
                 let ended = std::mem::replace(

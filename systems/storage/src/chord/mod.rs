@@ -135,6 +135,6 @@ mod system;
 #[cfg(test)]
 mod golden;
 
-pub use protocol::{Ask, ChordProtocol, LookupId, Message, Probe, Record, Reply, Request, Timer};
+pub use protocol::{Ask, ChordProtocol, Elements, LookupId, Message, Probe, Record, Reply, Request, Timer};
 pub use ring::{Pointers, Position};
 pub use system::Chord;

@@ -84,7 +84,11 @@ impl ChordNode {
                 Record::Ring(pointers) => ring = pointers,
                 Record::Elements { key, elements } => {
                     recent.touch(&key);
-                    sets.entry(key).or_insert_with_key(|key| Set::new(key)).elements.extend(elements);
+                    if let Some(set) = sets.get_mut(&key) {
+                        set.elements.extend(&elements);
+                    } else {
+                        sets.insert(key.clone(), Set::new(&key, elements));
+                    }
                 }
             }
         }

@@ -1,6 +1,9 @@
 //! What the nodes of a Chord ring and their clients exchange, and what a node has on disk.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::fmt;
+use std::ops::Deref;
+use std::sync::Arc;
 
 use rashomon_core::{Map, MembershipChange, NodeId, Protocol, Value};
 use rashomon_kit::kv::key;
@@ -56,7 +59,7 @@ pub enum Message {
     NotMember { lookup: Option<LookupId> },
     /// A set for the owner of its key, or for a replica. With a `transfer`, the receiver becomes responsible
     /// for it.
-    Store { key: String, elements: BTreeSet<i64>, transfer: Option<u32> },
+    Store { key: String, elements: Elements, transfer: Option<u32> },
     /// The answer to `Store`: this many elements are on disk.
     Stored { key: String, count: usize, transfer: Option<u32> },
 }
@@ -78,7 +81,44 @@ pub enum Record {
     /// The pointers of the node; none while it is not in the ring.
     Ring(Option<Pointers>),
     /// New elements of a set.
-    Elements { key: String, elements: BTreeSet<i64> },
+    Elements { key: String, elements: Elements },
+}
+
+/// The elements of a set. A checkpoint shares them with the node, so neither it nor a restart copies them.
+#[derive(Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(from = "BTreeSet<i64>", into = "BTreeSet<i64>")]
+pub struct Elements(Arc<BTreeSet<i64>>);
+
+impl Elements {
+    pub(super) fn extend(&mut self, new: &BTreeSet<i64>) {
+        Arc::make_mut(&mut self.0).extend(new);
+    }
+}
+
+impl Deref for Elements {
+    type Target = BTreeSet<i64>;
+
+    fn deref(&self) -> &BTreeSet<i64> {
+        &self.0
+    }
+}
+
+impl From<BTreeSet<i64>> for Elements {
+    fn from(elements: BTreeSet<i64>) -> Elements {
+        Elements(Arc::new(elements))
+    }
+}
+
+impl From<Elements> for BTreeSet<i64> {
+    fn from(elements: Elements) -> BTreeSet<i64> {
+        Arc::unwrap_or_clone(elements.0)
+    }
+}
+
+impl fmt::Debug for Elements {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        self.0.fmt(f)
+    }
 }
 
 /// Events that nodes report about themselves to the harness, which checks the invariants against them.

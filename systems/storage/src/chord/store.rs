@@ -27,7 +27,7 @@ use tracing::info;
 use super::bugs::KEYS_NOT_HANDED_OVER;
 use super::lookup::Purpose;
 use super::node::{ChordNode, Cx};
-use super::protocol::{Ask, Message, Probe, Record};
+use super::protocol::{Ask, Elements, Message, Probe, Record};
 use super::ring::Position;
 
 /// Maximum number of sets that a node sends at a time.
@@ -39,7 +39,7 @@ pub(super) const MAX_ELEMENTS: usize = 256;
 #[derive(Debug)]
 pub(super) struct Set {
     position: Position,
-    pub(super) elements: BTreeSet<i64>,
+    pub(super) elements: Elements,
     /// How many elements each replica has confirmed, if this node is the owner.
     replicas: BTreeMap<NodeId, usize>,
     /// The number of elements for which another node has taken over the responsibility.
@@ -53,11 +53,11 @@ pub(super) struct Set {
 }
 
 impl Set {
-    /// The empty set of a key.
-    pub(super) fn new(key: &str) -> Set {
+    /// The set of a key, for which this node is responsible.
+    pub(super) fn new(key: &str, elements: Elements) -> Set {
         Set {
             position: Position::of_key(key),
-            elements: BTreeSet::new(),
+            elements,
             replicas: BTreeMap::new(),
             transferred: 0,
             keeper: None,
@@ -89,11 +89,12 @@ impl ChordNode {
 
     /// Adds elements to a set, and persists those that are new.
     fn add(&mut self, key: &str, elements: impl Iterator<Item = i64>, cx: &mut Cx<'_>) -> &mut Set {
-        let set = self.sets.entry(key.to_owned()).or_insert_with(|| Set::new(key));
-        let new: BTreeSet<i64> = elements.filter(|element| set.elements.insert(*element)).collect();
+        let set = self.sets.entry(key.to_owned()).or_insert_with(|| Set::new(key, Elements::default()));
+        let new: BTreeSet<i64> = elements.filter(|element| !set.elements.contains(element)).collect();
         if !new.is_empty() {
+            set.elements.extend(&new);
             let (before, after) = (set.elements.len() - new.len(), set.elements.len());
-            self.persist(Record::Elements { key: key.to_owned(), elements: new }, cx);
+            self.persist(Record::Elements { key: key.to_owned(), elements: new.into() }, cx);
             cx.probe(Probe::Grown { key: key.to_owned(), before, after });
         }
         self.sets.get_mut(key).expect("it was inserted above")
@@ -115,7 +116,7 @@ impl ChordNode {
                 None
             }
             Ask::ReadSet { key } | Ask::Lookup { key } => {
-                Some(self.sets.get(key).map(|set| set.elements.clone()).unwrap_or_default())
+                Some(self.sets.get(key).map(|set| BTreeSet::clone(&set.elements)).unwrap_or_default())
             }
         }
     }
