@@ -57,6 +57,16 @@ impl PaxosNode {
         &self.learner.machine
     }
 
+    /// Whether this node acts as the leader.
+    pub fn leads(&self) -> bool {
+        matches!(self.proposer.role, Role::Leading(_))
+    }
+
+    /// Whether the node neither proposes a value nor owes an answer.
+    pub fn is_idle(&self) -> bool {
+        self.pending().is_none()
+    }
+
     /// Replaces the records on disk by those of the present state.
     pub(super) fn checkpoint(&self, cx: &mut Cx<'_>) {
         let snapshot = &self.learner.snapshot;
@@ -114,7 +124,7 @@ impl Node<PaxosProtocol> for PaxosNode {
 
     fn status(&self) -> Option<Probe> {
         let (applied, state) = (self.learner.applied, self.learner.machine.fingerprint());
-        let (promised, leads) = (self.acceptor.promised, matches!(self.proposer.role, Role::Leading(_)));
+        let (promised, leads) = (self.acceptor.promised, self.leads());
         Some(Probe::Status { applied, state, pending: self.pending(), promised, leads })
     }
 

@@ -8,7 +8,7 @@ use std::collections::BTreeMap;
 
 use rand::RngExt;
 use rashomon_core::{BootError, Node, NodeId};
-use rashomon_kit::{brief, few, few_entries};
+use rashomon_kit::{SharedMap, brief, few, few_entries};
 use serde_json::{Value, json};
 use tracing::{info, warn};
 
@@ -31,7 +31,7 @@ fn max_transfers(cx: &Cx<'_>) -> usize {
 pub(super) struct Participant {
     pub(super) config: Config,
     /// The accounts that were ever changed.
-    accounts: BTreeMap<AccountId, Account>,
+    accounts: SharedMap<AccountId, Account>,
     locks: Locks,
     /// The transactions that it has executed and not voted on. Only in memory.
     pub(super) executed: BTreeMap<TransactionId, Executed>,
@@ -79,7 +79,7 @@ impl Participant {
     pub(super) fn boot(config: Config, records: Vec<Record>) -> Result<Participant, BootError> {
         let mut participant = Participant {
             config,
-            accounts: BTreeMap::new(),
+            accounts: SharedMap::default(),
             locks: Locks::default(),
             executed: BTreeMap::new(),
             doubts: BTreeMap::new(),
@@ -104,7 +104,7 @@ impl Participant {
                     participant.end(transaction, doubt.map_or_else(Vec::new, |doubt| doubt.writes), decision);
                 }
                 ParticipantRecord::Forgotten(transaction) => participant.outcomes.forget(transaction),
-                ParticipantRecord::Account(id, account) => drop(participant.accounts.insert(id, account)),
+                ParticipantRecord::Accounts(accounts) => participant.accounts = accounts,
             }
         }
         Ok(participant)
@@ -249,7 +249,7 @@ impl Participant {
         for Write { account, balance, transfer } in
             writes.into_iter().filter(|_| decision == Decision::Commit)
         {
-            let account = self.accounts.entry(account).or_default();
+            let account = self.accounts.get_or_default(&account);
             account.balance = balance;
             account.transfers.push(transfer);
         }
@@ -262,8 +262,6 @@ impl Participant {
             return cx.persist(Record::Participant(record));
         }
         self.logged = 0;
-        let account =
-            |(id, state): (&AccountId, &Account)| ParticipantRecord::Account(id.clone(), state.clone());
         let decided = |(id, outcome): &(TransactionId, Outcome)| match outcome {
             Outcome::Decided(decision) => Some(ParticipantRecord::Decided(*id, *decision)),
             Outcome::Read => None,
@@ -273,7 +271,7 @@ impl Participant {
             writes: doubt.writes.clone(),
             writers: doubt.writers.clone(),
         };
-        let records = self.accounts.iter().map(account);
+        let records = [ParticipantRecord::Accounts(self.accounts.clone())].into_iter();
         let records = records.chain([ParticipantRecord::Forgotten(self.outcomes.forgotten)]);
         let records = records.chain(self.outcomes.latest.iter().filter_map(decided));
         let records = records.chain(self.doubts.iter().map(prepared));

@@ -4,8 +4,8 @@ use std::fmt;
 
 use rashomon_core::rpc::RequestId;
 use rashomon_core::{Map, NodeId, Protocol, Value, variant_name};
-use rashomon_kit::debug_as_display;
 use rashomon_kit::kv::key;
+use rashomon_kit::{SharedMap, debug_as_display};
 use serde::{Deserialize, Serialize};
 
 use super::account::{ACCOUNTS, Account, AccountId, AccountNumber, Transfer, Write};
@@ -186,8 +186,8 @@ pub enum ParticipantRecord {
     Decided(TransactionId, Decision),
     /// Checkpoint: this transaction and all before it are over, except those that are prepared.
     Forgotten(TransactionId),
-    /// Checkpoint: the state of an account.
-    Account(AccountId, Account),
+    /// Checkpoint: the accounts that were ever changed.
+    Accounts(SharedMap<AccountId, Account>),
 }
 
 /// Events that nodes report about themselves to the harness, which checks the invariants against them.

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use rashomon_core::rpc::{ErrorCode, RequestId, RpcError};
 use rashomon_core::{BootError, Node, NodeId, Ticket};
-use rashomon_kit::kv::{Excerpt, Hasher};
+use rashomon_kit::kv::{Digest, Excerpt, Hasher};
 use rashomon_kit::{few, few_entries, snapshot_after_replay};
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
@@ -66,7 +66,7 @@ impl Broker {
                     *committed = high_watermark;
                 }
                 Record::Truncate { partition, to } => {
-                    disk.partitions[usize::from(partition.0)].0.truncate(to)
+                    disk.partitions[usize::from(partition.0)].0.truncate(to);
                 }
                 Record::Cluster { .. } => {
                     return Err(BootError("a broker's disk has a record of the controller".to_owned()));
@@ -105,18 +105,20 @@ impl Broker {
         PartitionId((number % u64::from(self.config.coordinator.0)) as u16)
     }
 
-    fn logs(&self) -> Probe {
+    fn logs(&self, state: Option<(Digest, Excerpt<String, u64>)>) -> Probe {
         let log = |replica: &Replica| (replica.log.end(), replica.high_watermark);
-        let members = self.coordinator.members().to_vec();
-        let last_offsets = self.replicas.iter().flat_map(|replica| replica.log.last_offsets());
-        let state = Hasher::new("broker").number(self.coordinator.digest().0);
         Probe::Logs {
             broker_epoch: self.config.broker_epoch,
             logs: self.replicas.iter().map(log).collect(),
-            members,
-            state: last_offsets.fold(state, |state, (_, offset)| state.number(offset.0)).finish(),
-            excerpt: self.excerpt(),
+            members: self.coordinator.members().to_vec(),
+            state,
         }
+    }
+
+    fn digest(&self) -> Digest {
+        let last_offsets = self.replicas.iter().flat_map(|replica| replica.log.last_offsets());
+        let state = Hasher::new("broker").number(self.coordinator.digest().0);
+        last_offsets.fold(state, |state, (_, offset)| state.number(offset.0)).finish()
     }
 
     /// The values behind the digest of the state, by name.
@@ -322,7 +324,7 @@ impl Node<QueueProtocol> for Broker {
         cx.persist(Record::Start);
         let ends: Vec<Offset> = self.replicas.iter().map(|replica| replica.log.end().offset).collect();
         info!("begins broker epoch {}; its logs end at {ends:?}", self.config.broker_epoch);
-        cx.probe(self.logs());
+        cx.probe(self.logs(None));
         self.answer_committed(self.config.coordinator, cx);
         snapshot_after_replay(self.replayed, cx, || self.snapshot());
         self.heartbeat(cx);
@@ -348,7 +350,7 @@ impl Node<QueueProtocol> for Broker {
     }
 
     fn status(&self) -> Option<Probe> {
-        Some(self.logs())
+        Some(self.logs(Some((self.digest(), self.excerpt()))))
     }
 
     fn on_timer(&mut self, timer: Timer, cx: &mut Cx<'_>) {

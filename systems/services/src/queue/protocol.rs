@@ -349,14 +349,13 @@ pub enum Probe {
     /// The controller accepts a proposal that the leader made on this `basis`. It publishes the result next.
     Accepted { partition: PartitionId, leader: NodeId, basis: (BrokerEpoch, u64) },
     /// A broker starts, or reports its status. `logs` has the end and the high watermark of each log, and
-    /// `members` the consumer group. `state` is a digest of the coordinator's state and of each producer's
-    /// last offset, and `excerpt` has some of these values.
+    /// `members` the consumer group. Only a status has a `state`: a digest of the coordinator's state and of
+    /// each producer's last offset, and some of these values.
     Logs {
         broker_epoch: BrokerEpoch,
         logs: Vec<(End, Offset)>,
         members: Vec<u64>,
-        state: Digest,
-        excerpt: Excerpt<String, u64>,
+        state: Option<(Digest, Excerpt<String, u64>)>,
     },
     /// The coordinator applies a record of its log, with the last offsets that a consumer has processed, by
     /// key.

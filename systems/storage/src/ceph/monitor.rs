@@ -85,10 +85,6 @@ impl Monitor {
         }
     }
 
-    fn leads(&self) -> bool {
-        matches!(self.paxos.status(), Some(paxos::Probe::Status { leads: true, .. }))
-    }
-
     fn next_key(&self) -> String {
         (self.map.epoch() + 1).to_string()
     }
@@ -100,12 +96,12 @@ impl Monitor {
             self.paxos.machine().answer(&Query::Read { key: self.next_key() })
         {
             self.map.apply(increment);
-            if self.leads() {
+            if self.paxos.leads() {
                 info!("map epoch {}: {}", self.map.epoch(), self.map.describe_increment(increment));
             }
             cx.probe(Probe::Map { epoch: self.map.epoch(), increment });
         }
-        if self.leads() {
+        if self.paxos.leads() {
             for node in self.map.config.osds.iter().chain(&self.map.config.gateways) {
                 self.map.share(*node, before, cx);
             }
@@ -146,7 +142,8 @@ impl Monitor {
 
     /// Proposes the next epoch, if this monitor leads and has no other proposal open.
     fn propose(&mut self, cx: &mut Cx<'_>) {
-        if let Some(paxos::Probe::Status { leads: true, pending: None, .. }) = self.paxos.status()
+        if self.paxos.leads()
+            && self.paxos.is_idle()
             && let Some(increment) = self.needed()
         {
             let ask = Ask::Command(Command::Cas { key: self.next_key(), from: None, to: increment.encode() });
@@ -187,7 +184,7 @@ impl Node<CephProtocol> for Monitor {
             return self.step(cx, |paxos, cx| paxos.on_timer(timer, cx));
         }
         let ClusterMap { config, osds, .. } = &self.map;
-        if self.leads() {
+        if self.paxos.leads() {
             // The monitor asks for each beacon, so that an OSD with a slow clock does not look dead.
             cx.broadcast(&config.osds, &Message::Ping(self.map.epoch()));
             cx.broadcast(&config.gateways, &Message::Ping(self.map.epoch()));

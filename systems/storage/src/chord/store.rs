@@ -72,8 +72,8 @@ impl Set {
 
     /// Whether it lies between a position and the owner of that position, both included. Then it has the same
     /// owner.
-    fn is_in(&self, first: Position, owner: NodeId) -> bool {
-        first.distance_to(self.position) <= first.distance_to(Position::of(owner))
+    fn is_in(&self, first: Position, owner: Position) -> bool {
+        first.distance_to(self.position) <= first.distance_to(owner)
     }
 }
 
@@ -174,7 +174,8 @@ impl ChordNode {
         if owner == me {
             return;
         }
-        let pending = self.sets.iter_mut().filter(|(_, set)| set.is_pending() && set.is_in(first, owner));
+        let last = Position::of(owner);
+        let pending = self.sets.iter_mut().filter(|(_, set)| set.is_in(first, last) && set.is_pending());
         self.unconfirmed = 0;
         for (key, set) in pending.take(cx.limit(MAX_SETS, 4)) {
             self.unconfirmed += 1;
@@ -192,8 +193,9 @@ impl ChordNode {
     /// Handles the news that `owner` owns the positions from `first` on. If this node relied on a different
     /// node for a set in that range, it becomes responsible for the set again.
     pub(super) fn check_keepers(&mut self, first: Position, owner: NodeId) {
-        self.last_checked = Position::of(owner);
-        for set in self.sets.values_mut().filter(|set| set.is_in(first, owner) && set.keeper != Some(owner)) {
+        let last = Position::of(owner);
+        self.last_checked = last;
+        for set in self.sets.values_mut().filter(|set| set.is_in(first, last) && set.keeper != Some(owner)) {
             set.transferred = 0;
         }
     }

@@ -467,7 +467,9 @@ fn same_state() -> Invariant<Probe> {
         "every broker that has applied the same log knows the same group, offsets and producers",
         |status| {
             let mut brokers = status.iter().filter_map(|(node, probe)| match probe {
-                Probe::Logs { state, members, excerpt, .. } => Some((node, state, members, excerpt)),
+                Probe::Logs { state: Some((state, excerpt)), members, .. } => {
+                    Some((node, state, members, excerpt))
+                }
                 _ => None,
             });
             let Some((first, expected, group, ours)) = brokers.next() else { return Ok(()) };

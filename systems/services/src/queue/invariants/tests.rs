@@ -29,8 +29,7 @@ fn started(logs: Vec<(End, Offset)>, members: Vec<u64>, state: u64) -> Probe {
         broker_epoch: BrokerEpoch(1),
         logs,
         members,
-        state: Digest(state),
-        excerpt: Excerpt::default(),
+        state: Some((Digest(state), Excerpt::default())),
     }
 }
 
