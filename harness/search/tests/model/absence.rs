@@ -1,11 +1,12 @@
 //! An absence is a violation only after the whole wait, which a run spends only once.
 
 use std::cell::RefCell;
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::ops::Range;
 use std::time::Duration;
 
 use rashomon_core::Class::Safety;
-use rashomon_core::Time;
+use rashomon_core::{Time, Value};
 use rashomon_results::Status;
 
 use crate::cluster::interceptor::{Answer, Interceptor, Request};
@@ -113,4 +114,25 @@ fn a_queue_may_hide_an_element_until_the_wait_is_over() {
         .has_status(Status::Valid);
     let lossy = run(Layout::Single, Workload::Queue, NO_FAULTS, |request| Some(queue(request, 30)));
     assert_one_wait(&lossy.violates(Safety, "lost-element"), RECOVERY_TIMEOUT);
+}
+
+#[test]
+fn a_known_loss_is_shown_in_every_key_before_the_next_trial() {
+    let program = Program { layout: Layout::Single, ..Program::with_flaw(Flaw::LosesWrites) };
+    let plan = "rate = 50\nworkload-options.key-lifetime = 5\nnemesis = { kinds = ['kill', 'stop'], adaptive = true }";
+    let system_file = "[[known]]\nanomaly = 'lost-element'\nreason = 'it does not sync'";
+    let outcome = Scenario { system_file, ..Scenario::new(program, plan) }.run().has_status(Status::Known);
+    let run = &outcome.runs[0];
+    let (first, second) = (&run.facts.record.faults[0], &run.facts.record.faults[1]);
+    let history = std::fs::read_to_string(run.folder.path().join("history.jsonl")).unwrap();
+    let keys = |operation: &str, span: Range<Time>| -> BTreeSet<String> {
+        let events = history.lines().map(|line| serde_json::from_str::<Value>(line).unwrap());
+        let successes = events.filter(|event| event["type"] == "ok" && event["f"] == operation);
+        successes
+            .filter(|event| span.contains(&Time(event["time"].as_u64().unwrap())))
+            .map(|event| event["key"].to_string())
+            .collect()
+    };
+    let written = keys("add", Time::ZERO..first.from);
+    assert!(written.len() > 5 && written.is_subset(&keys("read", first.until..second.from)));
 }

@@ -63,8 +63,8 @@
 //! - There is no leader, which the paper calls the distinguished proposer (2.4). Each node proposes when a
 //!   client asks it, and waits for a random time that grows with every lost ballot. Progress is likely but
 //!   not certain, because proposers can keep interrupting each other.
-//! - Decrees are never deleted: a node keeps a promise and an accepted proposal for each key. After a restart,
-//!   it loads old ones from a snapshot when it needs them.
+//! - Decrees are never deleted: a node keeps a promise and an accepted proposal for each key. After a
+//!   restart, it loads old ones from a snapshot when it needs them.
 //! - A learner that missed a message does not ask the acceptors, since a majority that accepted in different
 //!   ballots would not give it the answer (2.3). When a client asks, the node begins a ballot.
 //!

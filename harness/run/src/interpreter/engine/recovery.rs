@@ -124,8 +124,14 @@ impl Interpreter<'_> {
         let has_passed = self.check_recovery(verify)?;
         self.end_trial(has_passed);
         // After the last trial, the final reads do this work.
-        let is_followed_up = has_passed && !self.faults.is_stopped() && !self.measurement.is_running();
-        if is_followed_up && !self.may_know_loss() && !health::clear_provisional_anomalies(self)? {
+        if self.faults.is_stopped() || self.measurement.is_running() {
+            return Ok(());
+        }
+        if self.may_know_loss() {
+            if self.has_waited_for_data() && !self.faults.has_none_left() {
+                health::read_every_key(self)?;
+            }
+        } else if has_passed && !health::clear_provisional_anomalies(self)? {
             self.end_trials_for_missing_work();
         }
         Ok(())

@@ -94,6 +94,18 @@ pub(crate) fn clear_provisional_anomalies(run: &mut Interpreter<'_>) -> Step<boo
     Ok(reads.is_empty())
 }
 
+/// Reads the keys of the final reads now. A loss that only the end of the run showed would have all later
+/// faults as its suspects too.
+pub(crate) fn read_every_key(run: &mut Interpreter<'_>) -> Step {
+    let workload = run.workload();
+    let reads: Vec<Invocation> =
+        workload.final_reads().iter().filter_map(|read| workload.read_back(read)).collect();
+    let thread = run.new_client(run.nodes()[0]);
+    read_through_every_node(run, thread, &reads)?;
+    run.end_client(thread);
+    Ok(())
+}
+
 /// The reads that could clear the provisional anomalies, each once.
 fn reads_of_provisional_anomalies(run: &Interpreter<'_>) -> Vec<Invocation> {
     let mut reads = Vec::new();

@@ -25,7 +25,7 @@ pub(super) use evidence::{evidence, of_operation, outage_evidence, request_line}
 pub(super) use final_reads::count_final_reads;
 #[cfg(all(test, feature = "live"))]
 pub(super) use final_reads::read_all;
-pub(super) use losses::{announce, clear_provisional_anomalies, reappearance};
+pub(super) use losses::{announce, clear_provisional_anomalies, read_every_key, reappearance};
 pub(super) use old_data::check_empty;
 pub(super) use rounds::{final_reads, read_in_rounds};
 pub(super) use warm_up::{await_first_read, await_first_write, learn_fallbacks};
