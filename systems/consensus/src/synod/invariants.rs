@@ -209,6 +209,40 @@ fn nothing_below_promise() -> Invariant<Probe> {
     )
 }
 
+/// The answers that others have counted, until the probes of their acceptor must show them.
+#[derive(Default)]
+struct CountedAnswers {
+    claims: Claims<KeyBallot>,
+    /// For each process that has started from a snapshot, the keys that it has reported so far.
+    reported: BTreeMap<NodeId, BTreeSet<String>>,
+}
+
+impl CountedAnswers {
+    /// The answers of a node that its probes before this one must show. A process that has died may have lost
+    /// its last probes, so a key counts only once the next process has reported it.
+    fn due(&mut self, at: Time, node: NodeId, probe: &Probe) -> Vec<KeyBallot> {
+        let mut due = self.claims.due(node, at);
+        match (probe, self.reported.get_mut(&node)) {
+            (Probe::Boot, _) | (Probe::Restore { .. }, None) => {
+                self.reported.remove(&node);
+                due.clear();
+            }
+            (Probe::BootFromSnapshot, _) => {
+                self.reported.insert(node, BTreeSet::new());
+                due.clear();
+            }
+            (_, Some(reported)) => {
+                due.retain(|(key, _)| reported.contains(key));
+                if let Probe::Restore { key, .. } = probe {
+                    reported.insert(key.clone());
+                }
+            }
+            (_, None) => {}
+        }
+        due
+    }
+}
+
 /// Checks that every promise or vote that was counted towards a quorum was really given, and survives a
 /// restart of the acceptor.
 fn answers_survive() -> Invariant<Probe> {
@@ -216,19 +250,18 @@ fn answers_survive() -> Invariant<Probe> {
     let mut counted: BTreeMap<(NodeId, String), (Ballot, Time)> = BTreeMap::new();
     // The highest ballot of each acceptor and key, and the answers that others counted.
     let mut answered: BTreeMap<(NodeId, String), Ballot> = BTreeMap::new();
-    let mut claims: Claims<(String, Ballot)> = Claims::default();
+    let mut answers = CountedAnswers::default();
     // The keys that a node has restored since its last start.
     let mut restored: BTreeSet<(NodeId, String)> = BTreeSet::new();
     Invariant::new(
         "answers-survive",
         "an acceptor has given the answers that others count, and remembers them when it restarts (2.5)",
         move |at, node, probe| {
-            let due = claims.due(node, at);
+            let due = answers.due(at, node, probe);
             let known = |(key, ballot): &&(String, Ballot)| {
                 answered.get(&(node, key.clone())).map_or(is_full(&answered), |highest| highest >= ballot)
             };
-            let has_started = matches!(probe, Probe::Restore { .. } | Probe::Boot | Probe::BootFromSnapshot);
-            if let Some((key, ballot)) = due.iter().find(|claim| !has_started && !known(claim)) {
+            if let Some((key, ballot)) = due.iter().find(|claim| !known(claim)) {
                 return Err(format!(
                     "for key {key}, an answer of {node} counted in ballot {ballot}, for which it had not given one"
                 ));
@@ -253,7 +286,7 @@ fn answers_survive() -> Invariant<Probe> {
                         ));
                     }
                     *remember(&mut answered, key.clone(), || *promised) = *promised;
-                    restored.insert(key);
+                    restored.extend((!answers.reported.contains_key(&node)).then_some(key));
                     return Ok(());
                 }
                 Probe::Boot => {
@@ -274,7 +307,7 @@ fn answers_survive() -> Invariant<Probe> {
                 Probe::Prepare { .. } | Probe::Status { .. } => return Ok(()),
             };
             for acceptor in acceptors {
-                claims.add(*acceptor, at, (key.clone(), *ballot));
+                answers.claims.add(*acceptor, at, (key.clone(), *ballot));
                 let latest = remember(&mut counted, (*acceptor, key.clone()), || (*ballot, at));
                 *latest = (*latest).max((*ballot, at));
             }
@@ -289,14 +322,13 @@ fn answers_survive() -> Invariant<Probe> {
 fn votes_survive() -> Invariant<Probe> {
     // The ballot in which each acceptor accepted last. Like the acceptors, it keeps every key.
     let mut last: BTreeMap<(NodeId, String), Option<Ballot>> = BTreeMap::new();
-    let mut claims: Claims<KeyBallot> = Claims::default();
+    let mut votes = CountedAnswers::default();
     Invariant::new(
         "votes-survive",
         "an acceptor has cast the votes that learners count, and remembers its last vote when it restarts (2.5)",
         move |at, node, probe| {
-            let has_started = matches!(probe, Probe::Restore { .. } | Probe::Boot | Probe::BootFromSnapshot);
-            let mut missing = claims.due(node, at).into_iter().find(|(key, ballot)| {
-                !has_started && last.get(&(node, key.clone())).is_none_or(|vote| *vote < Some(*ballot))
+            let mut missing = votes.due(at, node, probe).into_iter().find(|(key, ballot)| {
+                last.get(&(node, key.clone())).is_none_or(|vote| *vote < Some(*ballot))
             });
             match probe {
                 Probe::Accept { key, ballot, .. } => {
@@ -308,7 +340,7 @@ fn votes_survive() -> Invariant<Probe> {
                 }
                 Probe::Chosen { key, ballot, accepted, .. } => {
                     for acceptor in accepted {
-                        claims.add(*acceptor, at, (key.clone(), *ballot));
+                        votes.claims.add(*acceptor, at, (key.clone(), *ballot));
                     }
                 }
                 _ => {}
@@ -440,6 +472,20 @@ mod tests {
         assert_eq!(restart(6, None), ["answers-survive"]);
         // It is missing at the end as well.
         assert_eq!(restart(6, Some(ballot(2, 2)))[0], "answers-survive");
+    }
+
+    #[test]
+    fn after_a_snapshot_a_vote_is_checked_only_once_its_key_is_reported() {
+        let ballot = ballot(1, 1);
+        let counted = Probe::Chosen { key: "x".into(), ballot, value: Value(7), accepted: vec![NodeId(1)] };
+        let check = |key: &str| {
+            let restore = Probe::Restore { key: key.into(), promised: ballot, accepted: None };
+            let start = [(1, 1, Probe::BootFromSnapshot), (2, 1, restore)];
+            let later = [(3, 2, counted.clone()), (4, 1, promise("z", ballot))];
+            testing::violated(vec![votes_survive()], &[start, later].concat())
+        };
+        assert_eq!(check("y"), [""; 0], "the probes of its vote may be lost");
+        assert_eq!(check("x"), ["votes-survive"]);
     }
 
     #[test]

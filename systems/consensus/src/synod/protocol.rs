@@ -86,8 +86,8 @@ pub enum Probe {
     Restore { key: String, promised: Ballot, accepted: Option<Ballot> },
     /// A node starts. It has reported every decree that it remembers.
     Boot,
-    /// A node starts from a snapshot. It has reported the decrees that have changed since, and reports each
-    /// other one before it first uses it.
+    /// A node starts from a snapshot. It then reports the decrees that have changed since, and each other one
+    /// before it first uses it.
     BootFromSnapshot,
     /// The status of a node: the keys for which clients still wait for a decision.
     Status { waiting: Vec<String> },

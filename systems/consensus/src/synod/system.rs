@@ -108,13 +108,18 @@ impl SynodNode {
 
 impl Node<SynodProtocol> for SynodNode {
     fn on_start(&mut self, cx: &mut Cx<'_>) {
+        if !self.snapshot.is_empty() {
+            cx.probe(Probe::BootFromSnapshot);
+        }
         for decree in self.decrees.values() {
             decree.report_restore(cx);
         }
         if !self.decrees.is_empty() {
             info!("recovers its promises and votes for {} decrees", self.decrees.len());
         }
-        cx.probe(if self.snapshot.is_empty() { Probe::Boot } else { Probe::BootFromSnapshot });
+        if self.snapshot.is_empty() {
+            cx.probe(Probe::Boot);
+        }
         snapshot_after_replay(self.replayed, cx, || {
             let mut snapshot = self.snapshot.clone();
             for (key, decree) in &self.decrees {

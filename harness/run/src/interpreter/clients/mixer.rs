@@ -205,7 +205,7 @@ impl<'a> Mixer<'a> {
             // The mix has used up a rate limit, opened a circuit breaker or filled a queue.
             if let Some((arrivals, _)) = self.failed.take_if(|(_, time)| completed.open.invoked >= *time)
                 && has_failed
-                && self.situation != Situation::UnderFault
+                && is_quiet
             {
                 self.fastest = self.fastest.min(Arrivals::ALL[(arrivals as usize).saturating_sub(1)]);
             }

@@ -133,7 +133,7 @@ impl<'a> Clients<'a> {
         &mut **self.generator.inner_mut()
     }
 
-    /// Tells the workload that these nodes may just have crashed or restarted.
+    /// Informs the workload that these nodes may just have crashed or restarted.
     pub(crate) fn observe_crash(&mut self, nodes: &[NodeId]) {
         self.workload_mut().observe_crash();
         if let Some(sightings) = self.workload_mut().sightings() {

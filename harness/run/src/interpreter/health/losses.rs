@@ -77,7 +77,9 @@ pub(crate) fn clear_provisional_anomalies(run: &mut Interpreter<'_>) -> Step<boo
     let thread = run.new_client(run.nodes()[0]);
     let mut wait = Wait::default();
     while !reads.is_empty() {
-        read_through_every_node(run, thread, &reads)?;
+        for read in &reads {
+            read_through_every_node(run, thread, read)?;
+        }
         let earlier = std::mem::replace(&mut reads, reads_of_provisional_anomalies(run));
         // A checker lists only its first anomalies, so others may have taken their place.
         if !reads.iter().any(|read| earlier.contains(read)) {
@@ -95,13 +97,17 @@ pub(crate) fn clear_provisional_anomalies(run: &mut Interpreter<'_>) -> Step<boo
 }
 
 /// Reads the keys of the final reads now. A loss that only the end of the run showed would have all later
-/// faults as its suspects too.
+/// faults as its suspects too. Stops at the first read that fails, and leaves the rest to the final reads.
 pub(crate) fn read_every_key(run: &mut Interpreter<'_>) -> Step {
     let workload = run.workload();
     let reads: Vec<Invocation> =
         workload.final_reads().iter().filter_map(|read| workload.read_back(read)).collect();
     let thread = run.new_client(run.nodes()[0]);
-    read_through_every_node(run, thread, &reads)?;
+    for read in &reads {
+        if run.is_over_budget() || !read_through_every_node(run, thread, read)? {
+            break;
+        }
+    }
     run.end_client(thread);
     Ok(())
 }
@@ -116,15 +122,21 @@ fn reads_of_provisional_anomalies(run: &Interpreter<'_>) -> Vec<Invocation> {
     reads
 }
 
-fn read_through_every_node(run: &mut Interpreter<'_>, thread: usize, reads: &[Invocation]) -> Step {
-    for read in reads {
-        for node in serving(run.roles(), &run.workload().request(read).body) {
-            let fallback = run.baseline().fallback(node);
-            run.invoke(thread, Invocation { node: Some(node), ..read.clone() }, fallback)?;
-            while run.next_completion(Time::MAX)?.is_none_or(|completed| completed.open.thread != thread) {}
-        }
+/// Returns whether each request got an answer.
+fn read_through_every_node(run: &mut Interpreter<'_>, thread: usize, read: &Invocation) -> Step<bool> {
+    let mut is_answered = true;
+    for node in serving(run.roles(), &run.workload().request(read).body) {
+        let fallback = run.baseline().fallback(node);
+        run.invoke(thread, Invocation { node: Some(node), ..read.clone() }, fallback)?;
+        is_answered &= loop {
+            if let Some(completed) = run.next_completion(Time::MAX)?
+                && completed.open.thread == thread
+            {
+                break completed.answered.is_some();
+            }
+        };
     }
-    Ok(())
+    Ok(is_answered)
 }
 
 /// The incident if the latest read has shown data again that its node had lacked for longer than `settle`.
