@@ -53,6 +53,7 @@ pub(crate) fn failed_health_checks(percent: u32) -> Truth {
 }
 
 /// What came before an exit that no fault has asked for.
+#[expect(clippy::struct_excessive_bools, reason = "each is a fact of its own")]
 pub(crate) struct Exit {
     /// For how long the workload has run.
     pub(crate) workload_time: Duration,

@@ -111,8 +111,8 @@
 //!   that already has that history is elected.
 //! - If a server has accepted a later epoch than the leader's, the leader returns to the election. Otherwise
 //!   that server could never join, since it refuses earlier epochs.
-//! - A server takes a snapshot of its tree when it has delivered many transactions at once, as after a restart.
-//!   ZooKeeper takes one after a fixed number of transactions.
+//! - A server takes a snapshot of its tree when it has delivered many transactions at once, as after a
+//!   restart. ZooKeeper takes one after a fixed number of transactions.
 //! - An observer gets proposals and commits like a follower. ZooKeeper sends it only committed transactions
 //!   (INFORM).
 //! - A path can have children without having a node. In ZooKeeper, a parent is created first and deleted
