@@ -1,5 +1,5 @@
 # Rashomon in a container, also as a base for an image with your program: see docs/guide/ci.md.
-ARG BUILDER=rust:1.95-trixie
+ARG BUILDER=rust:1.100-trixie
 ARG BASE=debian:trixie-slim
 
 FROM $BUILDER AS build

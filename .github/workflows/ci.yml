@@ -24,7 +24,7 @@ jobs:
     timeout-minutes: ${{ startsWith(matrix.suite, 'nightly') && 360 || matrix.suite == 'slow' && 300 || 75 }}
     container:
       # The fixture `programs` expects the anomalies of the versions in Debian 12.
-      image: rust:1.95-bookworm
+      image: rust:1.100-bookworm
       # For network namespaces and loop devices.
       options: --privileged --init --volume /dev:/dev
     steps:

@@ -4,7 +4,8 @@ use std::net::Ipv4Addr;
 use std::path::{Component, Path, PathBuf};
 use std::sync::Arc;
 
-use minijinja::value::{Enumerator, Object, ObjectRepr};
+use minijinja::syntax::SyntaxConfig;
+use minijinja::value::{Enumerator, Object, ObjectRepr, Serde};
 use minijinja::{AutoEscape, Environment, ErrorKind, UndefinedBehavior, Value};
 use rashomon_adapters::fields::{Field, ProgramError, Scope};
 use rashomon_adapters::{Template, secrets};
@@ -73,7 +74,8 @@ impl FileTemplate {
         let mut jinja = Environment::new();
         jinja.set_undefined_behavior(UndefinedBehavior::Strict);
         jinja.set_auto_escape_callback(|_| AutoEscape::None);
-        jinja.set_keep_trailing_newline(true);
+        let syntax = SyntaxConfig::builder().keep_trailing_newline(true).build();
+        jinja.set_syntax(syntax.expect("the default delimiters are valid"));
         jinja.set_fuel(Some(FUEL));
         // Booleans are written as in the system file.
         jinja.set_formatter(|out, state, value| match bool::try_from(value.clone()) {
@@ -160,7 +162,7 @@ type Variables = Vec<(String, Value)>;
 /// same name, the later definition wins.
 fn variables(context: NodeContext<'_>) -> Value {
     let named = |name: &str, value: Value| (name.replace('-', "_"), value);
-    let object = |variables: Variables| variables.into_iter().collect::<Value>();
+    let object = |variables: Variables| Value::from_pairs(variables);
     let of_node = |context: NodeContext<'_>| -> Variables {
         let texts =
             ["node", "ip", "dir", "shared", "role"].map(|name| named(name, context.value(name).into()));
@@ -182,7 +184,7 @@ fn variables(context: NodeContext<'_>) -> Value {
     let setting = |setting: &Setting| {
         let text = context.expand(&setting.value);
         let scalar = text.parse::<serde_json::Value>().ok().filter(|_| setting.is_scalar);
-        named(&setting.name, scalar.map_or_else(|| text.into(), Value::from_serialize))
+        named(&setting.name, scalar.map_or_else(|| text.into(), |scalar| Serde(scalar).into()))
     };
     let settings: Variables = context.program.settings.iter().map(setting).collect();
     let roles: Variables =

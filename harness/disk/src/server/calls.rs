@@ -4,7 +4,7 @@ use std::ffi::{OsStr, OsString};
 use std::io;
 use std::ops::Range;
 
-use fuser::{Errno, FileAttr, FileType, INodeNo, Owner};
+use fuser::{Errno, FileAttr, FileType, INodeNo, Mode, Owner};
 use libc::{FALLOC_FL_KEEP_SIZE, FALLOC_FL_PUNCH_HOLE, FALLOC_FL_ZERO_RANGE};
 
 use super::session::{Listing, Session, Subject};
@@ -64,7 +64,17 @@ pub(super) fn list(model: &Model, folder: InodeId) -> io::Result<Listing> {
     all.map(|(name, id)| Ok((name, id, stat(model, id)?.kind))).collect()
 }
 
-pub(super) fn attributes(mode: u32, owner: Owner) -> Attributes {
+pub(super) fn attributes(kind: FileType, permissions: Mode, owner: Owner) -> Attributes {
+    let kind = match kind {
+        FileType::Directory => libc::S_IFDIR,
+        FileType::Symlink => libc::S_IFLNK,
+        FileType::Socket => libc::S_IFSOCK,
+        FileType::NamedPipe => libc::S_IFIFO,
+        FileType::CharDevice => libc::S_IFCHR,
+        FileType::BlockDevice => libc::S_IFBLK,
+        FileType::RegularFile => libc::S_IFREG,
+    };
+    let mode = kind | u32::from(permissions.bits());
     Attributes { mode, uid: owner.uid, gid: owner.gid, ..Attributes::default() }
 }
 

@@ -6,13 +6,13 @@
 use std::ffi::OsStr;
 use std::io;
 use std::path::Path;
-use std::time::{Duration, SystemTime};
+use std::time::Duration;
 
 use fuser::{
-    BsdFileFlags, Errno, FileAttr, FileHandle, Filesystem, FopenFlags, Generation, INodeNo, InitFlags,
-    IoctlFlags, KernelConfig, LockOwner, OpenFlags, Owner, RenameFlags, ReplyAttr, ReplyCreate, ReplyData,
-    ReplyDirectory, ReplyEmpty, ReplyEntry, ReplyIoctl, ReplyOpen, ReplyStatfs, ReplyWrite, ReplyXattr,
-    Request, TimeOrNow, WriteFlags,
+    Errno, FallocateFlags, FileAttr, FileHandle, FileType, Filesystem, FopenFlags, Generation, INodeNo,
+    InitFlags, IoctlFlags, KernelConfig, LockOwner, Mode, OpenFlags, Owner, RenameFlags, ReplyAttr,
+    ReplyCreate, ReplyData, ReplyDirectory, ReplyEmpty, ReplyEntry, ReplyIoctl, ReplyOpen, ReplyStatfs,
+    ReplyWrite, ReplyXattr, Request, SecurityContext, SetAttr, TimeOrNow, WriteFlags, XattrFlags,
 };
 
 use super::calls::{attributes, list, refer, stat};
@@ -68,6 +68,8 @@ impl Filesystem for Session {
         // This capability saves a request before each write. It makes the server responsible for clearing
         // setuid bits, which have no effect on this mount anyway.
         let _ = config.add_capabilities(InitFlags::FUSE_HANDLE_KILLPRIV_V2);
+        // With this one, a direct write that fills the disk would fail instead of being short.
+        config.remove_capabilities(InitFlags::FUSE_ASYNC_DIO);
         Ok(())
     }
 
@@ -90,21 +92,12 @@ impl Filesystem for Session {
         &self,
         request: &Request,
         id: INodeNo,
-        mode: Option<u32>,
-        uid: Option<u32>,
-        gid: Option<u32>,
-        size: Option<u64>,
-        accessed: Option<TimeOrNow>,
-        modified: Option<TimeOrNow>,
-        _: Option<SystemTime>,
+        changes: SetAttr,
         _: Option<FileHandle>,
-        _: Option<SystemTime>,
-        _: Option<SystemTime>,
-        _: Option<SystemTime>,
-        _: Option<BsdFileFlags>,
         _: bool,
         reply: ReplyAttr,
     ) {
+        let SetAttr { mode, uid, gid, size, atime: accessed, mtime: modified, .. } = changes;
         if let Some(Err(error)) = size.map(|size| self.of(request).truncate(id.0, size)) {
             return reply.error(error);
         }
@@ -112,7 +105,7 @@ impl Filesystem for Session {
             let (now, inode) = (model.now, model.touch(id.0)?);
             let time = |time| if let TimeOrNow::SpecificTime(time) = time { time } else { now };
             let old = &mut inode.attributes;
-            old.mode = old.mode & libc::S_IFMT | mode.unwrap_or(old.mode) & !libc::S_IFMT;
+            old.mode = mode.map_or(old.mode, |mode| old.mode & libc::S_IFMT | u32::from(mode.bits()));
             (old.uid, old.gid) = (uid.unwrap_or(old.uid), gid.unwrap_or(old.gid));
             inode.accessed = accessed.map_or(inode.accessed, time);
             inode.modified = modified.map_or(inode.modified, time);
@@ -131,34 +124,32 @@ impl Filesystem for Session {
         request: &Request,
         folder: INodeNo,
         name: &OsStr,
-        mode: u32,
-        _: u32,
-        _: i32,
+        mode: Mode,
+        _: Mode,
+        _: OpenFlags,
         _: bool,
         owner: Owner,
+        _: &[SecurityContext<'_>],
         reply: ReplyCreate,
     ) {
-        created(
-            reply,
-            self,
-            self.of(request).make("create", &(folder.0, name.into()), attributes(mode, owner)),
-        );
+        let file = attributes(FileType::RegularFile, mode, owner);
+        created(reply, self, self.of(request).make("create", &(folder.0, name.into()), file));
     }
 
     fn tmpfile(
         &self,
         _: &Request,
         _: INodeNo,
-        mode: u32,
-        _: u32,
-        _: i32,
+        mode: Mode,
+        _: Mode,
+        _: OpenFlags,
         _: bool,
         owner: Owner,
+        _: &[SecurityContext<'_>],
         reply: ReplyCreate,
     ) {
-        let file =
-            self.with(|model| model.create(None, attributes(mode, owner)).and_then(|id| refer(model, id)));
-        created(reply, self, file);
+        let file = attributes(FileType::RegularFile, mode, owner);
+        created(reply, self, self.with(|model| model.create(None, file).and_then(|id| refer(model, id))));
     }
 
     fn mknod(
@@ -166,18 +157,23 @@ impl Filesystem for Session {
         request: &Request,
         folder: INodeNo,
         name: &OsStr,
-        mode: u32,
-        _: u32,
+        kind: FileType,
+        mode: Mode,
+        _: Mode,
         device: u32,
         owner: Owner,
+        _: &[SecurityContext<'_>],
         reply: ReplyEntry,
     ) {
         // Devices are not supported, except for character device 0, with which overlayfs marks a deleted
         // file.
-        if device != 0 || mode & libc::S_IFMT == libc::S_IFBLK {
+        if device != 0 || kind == FileType::BlockDevice {
             return entry(reply, self.with(|_| Err(unsupported("`mknod` of a device"))));
         }
-        entry(reply, self.of(request).make("create", &(folder.0, name.into()), attributes(mode, owner)));
+        entry(
+            reply,
+            self.of(request).make("create", &(folder.0, name.into()), attributes(kind, mode, owner)),
+        );
     }
 
     fn mkdir(
@@ -185,15 +181,14 @@ impl Filesystem for Session {
         request: &Request,
         folder: INodeNo,
         name: &OsStr,
-        mode: u32,
-        _: u32,
+        mode: Mode,
+        _: Mode,
         owner: Owner,
+        _: &[SecurityContext<'_>],
         reply: ReplyEntry,
     ) {
-        entry(
-            reply,
-            self.of(request).make("mkdir", &(folder.0, name.into()), attributes(mode | libc::S_IFDIR, owner)),
-        );
+        let new = attributes(FileType::Directory, mode, owner);
+        entry(reply, self.of(request).make("mkdir", &(folder.0, name.into()), new));
     }
 
     fn symlink(
@@ -203,9 +198,11 @@ impl Filesystem for Session {
         name: &OsStr,
         to: &Path,
         owner: Owner,
+        _: &[SecurityContext<'_>],
         reply: ReplyEntry,
     ) {
-        let link = Attributes { target: to.into(), ..attributes(libc::S_IFLNK | 0o777, owner) };
+        let mode = Mode::S_IRWXU | Mode::S_IRWXG | Mode::S_IRWXO;
+        let link = Attributes { target: to.into(), ..attributes(FileType::Symlink, mode, owner) };
         entry(reply, self.of(request).make("symlink", &(folder.0, name.into()), link));
     }
 
@@ -288,10 +285,10 @@ impl Filesystem for Session {
         _: FileHandle,
         offset: u64,
         length: u64,
-        mode: i32,
+        mode: FallocateFlags,
         reply: ReplyEmpty,
     ) {
-        answer!(reply, self.of(request).allocate(id.0, offset..offset + length, mode));
+        answer!(reply, self.of(request).allocate(id.0, offset..offset + length, mode.bits()));
     }
 
     fn fsync(
@@ -348,11 +345,12 @@ impl Filesystem for Session {
         id: INodeNo,
         name: &OsStr,
         value: &[u8],
-        flags: i32,
+        flags: XattrFlags,
         _: u32,
+        _: bool,
         reply: ReplyEmpty,
     ) {
-        answer!(reply, self.set_extended(id.0, name, value, flags));
+        answer!(reply, self.set_extended(id.0, name, value, flags.bits()));
     }
 
     fn getxattr(&self, _: &Request, id: INodeNo, name: &OsStr, size: u32, reply: ReplyXattr) {

@@ -91,14 +91,14 @@ fn xml_rpc(data: &[u8]) -> Option<Value> {
     loop {
         match reader.read_event().ok()? {
             Event::Text(text) if !text.trim_ascii().is_empty() => {
-                let text = String::from_utf8_lossy(text.trim_ascii());
-                texts.push(text.parse::<i64>().map_or_else(|_| text.as_ref().into(), Value::from));
+                let text = text.trim_ascii();
+                texts.push(text.parse::<i64>().map_or_else(|_| text.into(), Value::from));
             }
-            Event::End(tag) if tag.name().as_ref() == b"methodCall" => {
+            Event::End(tag) if tag.name().as_ref() == "methodCall" => {
                 let (method, params) = texts.split_first()?;
                 return Some(json!({"method": method, "params": params}));
             }
-            Event::End(tag) if tag.name().as_ref() == b"methodResponse" => return Some(texts.into()),
+            Event::End(tag) if tag.name().as_ref() == "methodResponse" => return Some(texts.into()),
             Event::Eof => return None,
             _ => {}
         }
