@@ -4,7 +4,7 @@ use std::cell::Cell;
 
 use proptest::prelude::*;
 use proptest::sample::select;
-use proptest::test_runner::{RngSeed, TestRunner};
+use proptest::test_runner::{RngSeed, TestError, TestRunner};
 use rashomon_core::{FaultKind, Seed};
 use rashomon_plan::Nemesis;
 use rashomon_results::services::Observed;
@@ -164,6 +164,9 @@ fn check_scenarios<S: Strategy<Value = Scenario>>(
         prop_assume!(is_subject(&outcome));
         Ok(())
     });
+    if let Err(TestError::Fail(_, scenario)) = &result {
+        println!("the runs are in {}", scenario.run().folder.keep().display());
+    }
     result.unwrap_or_else(|error| panic!("{flaw:?}, after {} scenarios: {error}", passed.get()));
     println!("{flaw:?}: {} scenarios", passed.get());
 }

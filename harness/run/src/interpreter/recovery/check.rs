@@ -111,6 +111,9 @@ impl Recovery<'_> {
     pub(crate) fn end_check(&mut self, has_passed: bool) {
         let check = self.check.take().expect("a check has begun");
         self.interrupted.end_check();
+        if has_passed {
+            self.unhealthy.clear();
+        }
         if let Some(open) = &mut self.open {
             open.timeline.awaited = None;
             open.checked = open.timeline.until;

@@ -36,7 +36,7 @@ use rashomon_plan::{Plan, SystemKind};
 use rashomon_results::measurement;
 use rashomon_verdict::Incident;
 use rashomon_verdict::recovery::Outcome;
-use rashomon_verdict::recovery::{Judgement, Signal, Timeline};
+use rashomon_verdict::recovery::{Judgement, SampleResult, Signal, Timeline};
 use rashomon_verdict::thresholds::LONG_RECOVERY;
 
 use super::baseline::Baseline;
@@ -87,6 +87,8 @@ pub(super) struct Recovery<'a> {
     /// The workers whose latest exit since the latest fault was planned. Their restart is no outage, and has
     /// a deadline of its own.
     recycling: BTreeSet<NodeId>,
+    /// The nodes whose health check has failed since a recovery check last passed.
+    unhealthy: BTreeSet<NodeId>,
     /// The client for the requests that a check sends itself.
     thread: Option<usize>,
     pub(super) log: RecoveryLog,
@@ -163,6 +165,7 @@ impl<'a> Recovery<'a> {
             interrupted: InterruptedWrites::new(if kind.is_program() { plan.concurrency } else { 0 }),
             stale: StaleReads::new(plan.system.settle, Time::ZERO, clock.clone()),
             recycling: BTreeSet::new(),
+            unhealthy: BTreeSet::new(),
             thread: None,
             log: RecoveryLog::default(),
             clock,
@@ -278,6 +281,10 @@ impl<'a> Recovery<'a> {
     ) {
         assert!(self.open.is_none(), "the last timeline is still open");
         let open = self.open.insert(OpenTimeline::new(start, self.plan, &self.nodes, requests, baseline));
+        // A health check that comes and goes must not pass by one success, only because another fault came.
+        for &node in &self.unhealthy {
+            open.timeline.add(&Signal::Health(node), Time::ZERO..Time::ZERO, SampleResult::Error);
+        }
         self.backlog.begin(&mut open.timeline, clients);
     }
 

@@ -77,6 +77,7 @@ impl Recovery<'_> {
 
     pub(crate) fn observe_health(&mut self, node: NodeId, started: Time, result: Result<(), Reason>) {
         if let Some(open) = &mut self.open {
+            self.unhealthy.extend(result.is_err().then_some(node));
             open.add_health_check(node, started, result);
         }
     }
