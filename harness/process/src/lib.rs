@@ -23,6 +23,7 @@ mod error;
 
 pub mod job;
 pub mod machine;
+pub mod open_files;
 pub mod poller;
 pub mod privileges;
 pub mod sockets;

@@ -1,6 +1,7 @@
 //! The state that the runs of a search of real processes share.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::path::PathBuf;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
@@ -24,6 +25,8 @@ struct State {
     overhead: Duration,
     /// The kinds of fault that any run has injected.
     injected: BTreeSet<FaultKind>,
+    /// A file or socket outside the folders of the runs that a node has had open.
+    fixed_path: Option<PathBuf>,
 }
 
 #[derive(Debug, Default)]
@@ -71,6 +74,11 @@ impl Experience {
         SearchRun { search: self.clone(), seed: plan.seed.0 }
     }
 
+    /// A file or socket that several clusters at once would share.
+    pub fn fixed_path(&self) -> Option<PathBuf> {
+        self.state().fixed_path.clone()
+    }
+
     /// The number of runs that are under way.
     pub fn running(&self) -> usize {
         self.state().running.len()
@@ -111,6 +119,12 @@ impl SearchRun {
         let mut state = self.search.state();
         state.injected.extend(own);
         state.injected.clone()
+    }
+
+    /// Records what the nodes of this run have open outside its folder, if anything.
+    pub(crate) fn observe_fixed_path(&self, path: Option<PathBuf>) {
+        let mut state = self.search.state();
+        state.fixed_path = state.fixed_path.take().or(path);
     }
 
     /// Records that the run has ended, with its result if it has one.

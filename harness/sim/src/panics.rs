@@ -32,6 +32,11 @@ pub fn catch<T>(code: impl FnOnce() -> T) -> Result<T, String> {
     })
 }
 
+/// Whether this thread runs code whose panic [`catch`] will report.
+pub fn is_catching() -> bool {
+    IS_CATCHING.get()
+}
+
 fn install_hook() {
     let wants_backtrace = std::env::var_os("RUST_BACKTRACE").is_some_and(|value| value != "0");
     let printed = Mutex::new(BTreeSet::new());

@@ -68,7 +68,7 @@ pub enum Incident {
     UnsteadyFinalReads,
     /// A lock that a client may still hold could not be acquired in the end.
     StaysTaken { symptom: String },
-    /// A worker thread of an async runtime panicked during a test in Rust.
+    /// Another thread, such as a worker of an async runtime, panicked during a test in Rust.
     WorkerPanicked { message: String },
     /// The trials ended because acknowledged work did not appear.
     EndedByMissingWork,
@@ -76,6 +76,8 @@ pub enum Incident {
     TestsUnobserved,
     /// The command `load` never got a reply.
     LoadUnanswered,
+    /// The power failures could lose no data, since a program writes a file outside its disk instead.
+    DataOutside { node: NodeId, file: String },
     /// A fault of the plan was never injected.
     NeverFired { step: String },
     /// The start and the warm-up left too little of the budget for a fault.
@@ -123,6 +125,7 @@ impl Incident {
             Incident::EndedByMissingWork
             | Incident::TestsUnobserved
             | Incident::LoadUnanswered
+            | Incident::DataOutside { .. }
             | Incident::NeverFired { .. }
             | Incident::MissedPoints { .. }
             | Incident::NoTimeForFaults { .. }
@@ -259,6 +262,11 @@ impl fmt::Display for Incident {
                 write!(f, "vacuous: only the tun network shows whether the commands of [tests] reach a node")
             }
             Incident::LoadUnanswered => write!(f, "vacuous: `load` got no reply from any node; see load.log"),
+            Incident::DataOutside { node, file } => write!(
+                f,
+                "vacuous: no power failure could lose data, since {node} writes to {file:.200}. Move that file \
+                 into {{dir}}, or leave out `power-off`"
+            ),
             Incident::NeverFired { step } => write!(f, "vacuous: {step}"),
             Incident::NoTimeForFaults { seconds } => {
                 write!(

@@ -121,10 +121,11 @@ pub(crate) fn a_skip_crashes_between_equal_operations_and_a_replay_keeps_it() {
 }
 
 pub(crate) fn the_verdict_names_data_that_no_power_failure_can_lose() {
-    for (prepare, data, sign) in [
-        ("ln -sfn $PWD {dir}/db", "{dir}/db", Some("the link `db` of n1 leads outside")),
-        ("true", ".", Some("n1 wrote to no file in {dir}")),
-        ("ln -sfn {dir} {dir}/db; ln -sf /dev/null {dir}/out", "{dir}/db", None),
+    for (prepare, data, sign, code) in [
+        ("ln -sfn $PWD {dir}/db", "{dir}/db", Some("the link `db` of n1 leads outside"), 2),
+        ("true", ".", Some("n1 wrote to no file in {dir}"), 2),
+        ("ln -sfn /usr/lib {dir}/lib", "{dir}", Some("the link `lib` of n1 leads outside"), 0),
+        ("ln -sfn {dir} {dir}/db; ln -sf /dev/null {dir}/out", "{dir}/db", None, 0),
     ] {
         let overrides = format!(
             "node.command = \"sh -c 'mkdir -p {{dir}}/a; {prepare}; \
@@ -134,7 +135,8 @@ pub(crate) fn the_verdict_names_data_that_no_power_failure_can_lose() {
         let nemesis = json!({"script": [kill_at("mkdir a", "first-start"), step]});
         let folder = folder(&overrides, &nemesis);
         let Outcome { ended, verdicts } = test(&folder, "");
-        let screen = ended.exits(0).screen();
+        let screen = ended.exits(code).screen();
+        assert_eq!(screen.contains("no power failure could lose data"), code == 2, "{screen}");
         assert_eq!(screen.contains("not fully tested: power-off"), sign.is_some(), "{screen}");
         assert!(
             sign.is_none_or(|sign| verdicts[0]["untested_faults"].to_string().contains(sign)),

@@ -17,9 +17,10 @@ mod faults;
 mod operational;
 mod capabilities;
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::io;
 use std::net::SocketAddrV4;
+use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -32,10 +33,10 @@ use rashomon_core::{
 };
 use rashomon_net::Network;
 use rashomon_net::fabric::Traffic;
-use rashomon_process::doing;
 use rashomon_process::logging::OrLog;
 use rashomon_process::notice::Notice;
 use rashomon_process::stalls::StallMonitor;
+use rashomon_process::{doing, open_files};
 use rashomon_sandbox::log_watch::LogFindings;
 use tokio::sync::mpsc::Receiver;
 
@@ -118,6 +119,14 @@ impl LiveWorld {
     /// side effect, removes the breakpoints of the node's disk.
     pub fn data_outside_disk(&self, node: NodeId) -> io::Result<Option<DataOutside>> {
         self.nodes.get(node).map_or(Ok(None), |node| self.backends.programs.data_outside_disk(node))
+    }
+
+    /// The files that a program has open for writing, and the paths of its sockets. A container has a file
+    /// system of its own, and so none.
+    pub fn written_paths(&self, node: NodeId) -> BTreeSet<PathBuf> {
+        let node = &self.nodes[node];
+        let is_command = node.context().is_some_and(|context| context.container().is_none());
+        node.pid().filter(|_| is_command).map(open_files::written_paths).unwrap_or_default()
     }
 
     /// Sentences about ports of localhost that were tried on the wrong machine. They may explain a failure.

@@ -1,6 +1,7 @@
 //! One run, from creating its folder to writing its report, against processes or simulated.
 
 mod notes;
+mod outside;
 #[cfg(feature = "live")]
 pub(crate) mod processes;
 mod scripted;
@@ -352,6 +353,9 @@ fn perform(
         folder: folder.path().to_owned(),
     })?;
     folder.write_names(names)?;
+    if let Some(search) = &settings.search {
+        search.observe_fixed_path(outside::fixed_path(world.as_ref(), folder.path()));
+    }
     let node_roles =
         Roles::assign(&plan.system.roles, world.nodes()).expect("a plan has enough nodes for every role");
     sink.state = StateRecorder::of(&plan, world.nodes());
@@ -393,7 +397,7 @@ fn perform(
     check_start(failure.as_ref(), &plan, &record, world.as_mut(), folder.path())?;
 
     rules.add_custom_faults(&record);
-    record.untested = untested_faults(&plan, &mut record, world.as_mut());
+    record.untested = untested_faults(&plan, &mut record, world.as_mut(), folder.path());
     record.notes.extend(notes::unconfirmed_starts(&plan, world.unconfirmed_starts()));
     record
         .incidents
@@ -530,13 +534,18 @@ pub fn in_world(
 }
 
 /// The faults that the run has left out, and those that could not affect all of a node's data.
-fn untested_faults(plan: &Plan, record: &mut Record, world: &mut dyn RunWorld) -> Vec<UntestedFault> {
+fn untested_faults(
+    plan: &Plan,
+    record: &mut Record,
+    world: &mut dyn RunWorld,
+    folder: &Path,
+) -> Vec<UntestedFault> {
     let mut untested = plan.impossible_faults.clone();
     untested.append(&mut record.untested);
     if let Nemesis::Random(random) = &plan.nemesis {
         untested.extend(random.learned.avoided.untested());
     }
-    untested.extend(notes::untested_data(record, !plan.system.names().is_empty(), world));
+    untested.extend(outside::untested_data(plan, record, world, folder));
     untested
 }
 

@@ -1,15 +1,12 @@
 //! Adds findings from the counters and logs of a run to its verdict.
 
-use std::collections::BTreeSet;
 use std::path::Path;
 use std::time::Duration;
 
-use rashomon_core::{DataOutside, FaultKind, NodeId, Point, Time};
+use rashomon_core::{NodeId, Point, Time};
 use rashomon_plan::{Nemesis, Plan};
-use rashomon_results::{Ended, Note, NoteKind, RunInfo, SeededBug, UntestedFault};
+use rashomon_results::{Ended, Note, NoteKind, RunInfo, SeededBug};
 use rashomon_verdict::{Incident, Record};
-
-use super::RunWorld;
 
 /// Adds a note with advice if the system served clients for less than half of the run.
 pub(super) fn little_tested(plan: &Plan, record: &mut Record) {
@@ -94,39 +91,4 @@ pub(super) fn with_seeded_bugs(info: RunInfo, plan: &Plan) -> RunInfo {
     let places = [Path::new(env!("CARGO_MANIFEST_DIR")).join("../..").join(&page), page.into()];
     let page = if seeded.is_empty() { None } else { places.iter().find_map(|path| path.canonicalize().ok()) };
     RunInfo { seeded, page: page.map(|path| path.display().to_string()), ..info }
-}
-
-/// Reports data that the power failures of a run could not lose.
-pub(crate) fn untested_data(
-    record: &mut Record,
-    has_services: bool,
-    world: &mut dyn RunWorld,
-) -> Option<UntestedFault> {
-    let kind = FaultKind::PowerOff;
-    let faults = record.faults.iter().filter(|fault| fault.kind == kind);
-    let nodes: BTreeSet<NodeId> = faults.flat_map(|fault| fault.nodes.iter().copied()).collect();
-    let mut signs = Vec::new();
-    let mut stateless = Vec::new();
-    for node in nodes {
-        match world.data_outside_disk(node) {
-            Some(DataOutside::Elsewhere(sign)) => signs.push(sign),
-            Some(DataOutside::NoFiles) => stateless.push(node),
-            None => {}
-        }
-    }
-    // In a system of several services, it is normal that some write no files and keep their data in another
-    // service.
-    if !has_services || stateless.len() == world.nodes().len() {
-        signs.extend(stateless.iter().map(|node| format!("{node} wrote to no file in {{dir}}")));
-    } else if !stateless.is_empty() {
-        let names: Vec<String> = stateless.iter().map(NodeId::to_string).collect();
-        let text = format!(
-            "{} wrote to no file in {{dir}}, so a power failure lost nothing there",
-            names.join(", ")
-        );
-        record.notes.push(Note::new(NoteKind::Stateless, text));
-    }
-    let reason =
-        format!("data outside a node's disk is never lost, so it was not tested: {}", signs.join("; "));
-    (!signs.is_empty()).then_some(UntestedFault { partial: true, ..UntestedFault::new(kind, reason) })
 }

@@ -1,6 +1,7 @@
 //! The operations that a run needs in addition to those of [`World`].
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
+use std::path::PathBuf;
 use std::sync::mpsc::Receiver;
 
 use rashomon_core::{DataOutside, NodeId, Time, World, WorldError};
@@ -50,6 +51,11 @@ pub trait RunWorld: World {
     /// Evidence that this node stores data outside of its test disk, where a power failure cannot affect it.
     fn data_outside_disk(&mut self, _node: NodeId) -> Option<DataOutside> {
         None
+    }
+
+    /// The files that a program on this machine has open for writing, and the paths of its sockets.
+    fn written_paths(&self, _node: NodeId) -> BTreeSet<PathBuf> {
+        BTreeSet::new()
     }
 
     /// Stops the nodes.

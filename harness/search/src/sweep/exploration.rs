@@ -101,6 +101,13 @@ impl Exploration<'_> {
             }
             let has_room = self.capacity().is_none_or(|mut capacity| {
                 capacity.measure(self.experience.testing());
+                if capacity.limit() > 1
+                    && let Some(path) = self.experience.fixed_path()
+                {
+                    capacity.restrict(1);
+                    let text = format!("clusters would share {}, so one runs at a time", path.display());
+                    self.runner.log(plan, &text);
+                }
                 running < capacity.limit()
             });
             if fits && has_room {

@@ -1,6 +1,7 @@
 //! The worlds of real processes as [`RunWorld`]s.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
+use std::path::PathBuf;
 
 use rashomon_core::{DataOutside, NodeId, WorldError};
 use rashomon_live::maelstrom::MaelstromWorld;
@@ -28,6 +29,10 @@ impl RunWorld for LiveWorld {
         LiveWorld::data_outside_disk(self, node).unwrap_or_else(|error| {
             Some(DataOutside::Elsewhere(format!("the files of {node} could not be listed: {error}")))
         })
+    }
+
+    fn written_paths(&self, node: NodeId) -> BTreeSet<PathBuf> {
+        LiveWorld::written_paths(self, node)
     }
 
     fn add_facts(&self, record: &mut Record) {

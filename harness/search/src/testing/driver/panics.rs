@@ -2,13 +2,10 @@
 
 use std::panic;
 use std::sync::{Arc, Mutex, Once, PoisonError, Weak};
-use std::thread::{self, ThreadId};
+use std::thread::{self, Thread, ThreadId};
 
 use rashomon_core::Class;
 use rashomon_verdict::{Failure, Incident, MAX_KEPT, Record};
-
-/// The beginning of the names of tokio's worker threads.
-const WORKER: &str = "tokio-";
 
 /// The watches of all tests in this process.
 static WATCHES: Mutex<Vec<Weak<PanicWatch>>> = Mutex::new(Vec::new());
@@ -51,11 +48,17 @@ impl PanicWatch {
     }
 }
 
+/// Whether a thread has a name such as `cluster::survives_a_crash`. A test that panics on its own thread
+/// reports that itself, and may even expect it.
+fn may_be_test(thread: &Thread) -> bool {
+    thread.name().is_some_and(|name| name.chars().all(|one| one.is_alphanumeric() || "_:#".contains(one)))
+}
+
 fn install_hook() {
     let previous = panic::take_hook();
     panic::set_hook(Box::new(move |info| {
         let thread = thread::current();
-        let is_worker = thread.name().is_some_and(|name| name.starts_with(WORKER));
+        let is_worker = !may_be_test(&thread) && !rashomon_sim::panics::is_catching();
         for watch in WATCHES.lock().unwrap_or_else(PoisonError::into_inner).iter().filter_map(Weak::upgrade) {
             let mut panics = watch.panics.lock().unwrap_or_else(PoisonError::into_inner);
             if (is_worker || watch.thread == thread.id()) && panics.len() < MAX_KEPT {
@@ -64,4 +67,24 @@ fn install_hook() {
         }
         previous(info);
     }));
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_panic_on_any_thread_but_that_of_another_test_is_noticed() {
+        let watch = PanicWatch::start();
+        let named = |name: &str| thread::Builder::new().name(name.to_owned());
+        for (builder, message, is_noticed) in [
+            (thread::Builder::new(), "without a name", true),
+            (named("tokio-runtime-worker"), "in a runtime", true),
+            (named("other::expects_a_panic"), "in another test", false),
+        ] {
+            builder.spawn(move || panic!("{message}")).unwrap().join().unwrap_err();
+            let has_message = watch.panics.lock().unwrap().iter().any(|(_, text)| text.contains(message));
+            assert_eq!(has_message, is_noticed, "{message}");
+        }
+    }
 }
