@@ -28,8 +28,8 @@ pub(crate) fn outage(program: &Program, length: Duration, interval: Duration) ->
     // Without requests or health checks, only `verify` shows the outage, and it has more time. The attempt
     // that decides may begin a whole attempt after that deadline, and each attempt waits for the lag.
     let attempts = program.traits.lag * 2;
-    let has_clients = program.workload != Workload::TestsOnly;
-    let extra = if has_clients { Duration::ZERO } else { settle(program) + attempts };
+    let has_samples = program.workload != Workload::TestsOnly || program.traits.health_checks;
+    let extra = if has_samples { Duration::ZERO } else { settle(program) + attempts };
     let sampled = RECOVERY_TIMEOUT + extra + PRECISION + interval * 8;
     side(length.saturating_add(PRECISION) <= RECOVERY_TIMEOUT, length >= sampled)
 }

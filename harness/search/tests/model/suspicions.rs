@@ -6,7 +6,7 @@ use rashomon_results::{NoteKind, Status};
 
 use crate::disturbance::Disturbance;
 use crate::draw::{script_text, step};
-use crate::program::{Flaw, Layout, Program, Traits, Workload, seconds};
+use crate::program::{Flaw, Layout, Program, Traits, Workload, millis, seconds};
 use crate::scenario::Scenario;
 
 const KILLS: &str = "nemesis.kinds = ['kill']";
@@ -182,4 +182,28 @@ fn a_mix_with_few_writes_does_not_hide_the_outage_of_a_database() {
     let load = "seed = 334\nrate = 5\nconcurrency = 2";
     let plan = format!("{load}\nnemesis = {{ kinds = ['kill'], adaptive = true, search = false }}");
     Scenario { budget: Some(seconds(72)), ..Scenario::new(program, &plan) }.run().assert_valid();
+}
+
+#[test]
+fn a_timed_fault_does_not_clear_a_health_check_that_comes_and_goes() {
+    let program = Program {
+        layout: Layout::Replicas,
+        workload: Workload::TestsOnly,
+        traits: Traits { health_checks: true, ..Traits::default() },
+        flaw: Some(Flaw::FlappingHealth { percent: 50 }),
+    };
+    let plan = "seed = 116\ntime-limit = '30s'\nnemesis = { kinds = ['kill'], interval = '5s' }";
+    Scenario::new(program, plan).run().assert_invalid("slow-recovery");
+}
+
+#[test]
+fn errors_of_a_burst_count_if_they_end_only_after_a_check_has_begun() {
+    let program = Program {
+        layout: Layout::Tiers,
+        workload: Workload::Register,
+        traits: Traits { latency: millis(199), own_tests: true, ..Traits::default() },
+        flaw: Some(Flaw::FailsInBursts),
+    };
+    let plan = "seed = 60\nrate = 50\nconcurrency = 9\nnemesis = { kinds = ['clock'], adaptive = true, search = false }";
+    Scenario::new(program, plan).run().has_status(Status::Unknown).shows("arrivals");
 }

@@ -188,11 +188,12 @@ impl<'a> Mixer<'a> {
         // Only a program can declare its errors, and gets a control run. For other systems, each error just
         // ends the mix.
         let is_program = self.plan.system.kind.is_program();
-        let is_followed_up = is_healthy && is_program;
+        // The request of a mix may end only when a check has begun.
+        let is_of_quiet_mix = is_quiet && completed.open.is_varied;
+        let is_followed_up = is_program && (is_healthy || is_of_quiet_mix);
         let may_be_ours = completed.may_be_overload() || completed.has_stalled || self.overload.lasts();
         let has_failed = is_error && (may_be_ours || !is_followed_up);
-        // The request of a mix may fail only when a check has begun.
-        if is_error && may_be_ours && is_program && is_quiet && completed.open.is_varied {
+        if is_error && may_be_ours && is_program && is_of_quiet_mix {
             self.overload.begin(completed.op.time);
         }
         self.overload.observe(completed);

@@ -7,8 +7,8 @@ use rand::RngExt;
 use rashomon_core::NodeId;
 use rashomon_core::rpc::Body;
 
-use super::Cluster;
 use super::store::{View, key_of};
+use super::{Cluster, Loss};
 use crate::oracle::{Truth, Visibility};
 use crate::program::{Flaw, Workload, seconds};
 use crate::promises;
@@ -143,9 +143,14 @@ impl Cluster {
     }
 
     pub(super) fn end_outage(&mut self, id: NodeId) {
-        if let Some(Flaw::ReconnectsLate(length)) = self.active_flaw(id)
-            && self.now.since(self.calm_since) >= length
-        {
+        let Some(Flaw::ReconnectsLate(length)) = self.active_flaw(id) else { return };
+        // A wrong clock prolongs the outage, although a correct program would serve with it.
+        if self.calm_since > self.disconnected {
+            let so_far =
+                promises::outage(&self.program, self.now.since(self.disconnected), self.request_interval);
+            self.oracle().record_size(so_far.min(Truth::Hidden));
+        }
+        if self.now.since(self.calm_since) >= length {
             self.node(id).process.is_broken = false;
             self.oracle().record_repair(id);
         }
@@ -185,7 +190,7 @@ impl Cluster {
         Some(if is_visible { side } else { side.min(Truth::Hidden) })
     }
 
-    pub(super) fn after_lost_connection(&mut self, id: NodeId) {
+    pub(super) fn after_lost_connection(&mut self, id: NodeId, loss: Loss) {
         let side = self.side_of_limit(id);
         if let Some(side @ (Truth::Correct | Truth::Hidden)) = side {
             self.node(id).process.is_broken = true;
@@ -207,7 +212,8 @@ impl Cluster {
             Some(Flaw::StaleReads) if is_last_api => Visibility::Never,
             _ => return,
         };
-        let may_be_late = visibility == Visibility::Always && !self.is_right_after_fault();
+        let may_be_late =
+            visibility == Visibility::Always && (loss == Loss::ByStall || !self.is_right_after_fault());
         self.break_process(id, if may_be_late { Visibility::Eventually } else { visibility });
     }
 

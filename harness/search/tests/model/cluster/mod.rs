@@ -15,7 +15,7 @@ use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::Duration;
 
 use rashomon_core::switch::Switch;
-use rashomon_core::{Event, FaultRecord, Link, NodeId, Rng, Roles, Time};
+use rashomon_core::{Event, FaultKind, FaultRecord, Link, NodeId, Rng, Roles, Time};
 use rashomon_plan::Plan;
 
 use crate::oracle::Oracle;
@@ -68,6 +68,8 @@ pub(crate) struct Cluster {
     answers: BTreeMap<String, Vec<(Time, usize)>>,
     /// When the latest fault ended. A restart ends as soon as it is injected.
     pub(crate) calm_since: Time,
+    /// When a fault other than a wrong clock was last active.
+    disconnected: Time,
     /// When a fault was last active.
     healed: Time,
     rng: Rng,
@@ -80,6 +82,13 @@ pub(crate) enum Contact {
     Answered,
     Refused,
     Silent,
+}
+
+/// Why a process has lost its connection to the database.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Loss {
+    ByFault,
+    ByStall,
 }
 
 impl Cluster {
@@ -112,6 +121,7 @@ impl Cluster {
             jobs_done: 0,
             answers: BTreeMap::new(),
             calm_since: Time::ZERO,
+            disconnected: Time::ZERO,
             healed: Time::ZERO,
             rng: plan.seed.split("program").rng(),
             oracle,
@@ -129,6 +139,9 @@ impl Cluster {
     pub(crate) fn tick(&mut self) {
         if self.faults.is_disruptive() {
             self.calm_since = self.now;
+        }
+        if self.faults.active().any(|(_, kind)| kind != FaultKind::Clock) {
+            self.disconnected = self.now;
         }
         self.healed = if self.faults.is_active() { self.now } else { self.healed.max(self.calm_since) };
         // No recovery check comes between the baseline and a first timed fault, which may repair a process.
@@ -154,7 +167,7 @@ impl Cluster {
             if self.apis.contains(&id) && !traits.lease.is_zero() && length > traits.lease {
                 self.exit(id, 1);
             } else if traits.has_short_timeouts && id != self.database {
-                self.lose_connection(id);
+                self.lose_connection(id, Loss::ByStall);
             }
         }
     }

@@ -8,7 +8,7 @@ use rashomon_core::rpc::{Body, ErrorCode, RpcError};
 use rashomon_core::{NodeId, Time};
 
 use super::store::View;
-use super::{Cluster, Contact, TICK};
+use super::{Cluster, Contact, Loss, TICK};
 use crate::program::{Flaw, Layout, millis};
 
 /// A call to the database fails if there is no answer for this long.
@@ -116,11 +116,11 @@ impl Cluster {
         if contact == Contact::Answered && *process.connection.get_or_insert(incarnation) == incarnation {
             return contact;
         }
-        self.lose_connection(id);
+        self.lose_connection(id, if is_late { Loss::ByStall } else { Loss::ByFault });
         Contact::Refused
     }
 
-    pub(super) fn lose_connection(&mut self, id: NodeId) {
+    pub(super) fn lose_connection(&mut self, id: NodeId, loss: Loss) {
         let traits = self.program.traits;
         let breaker_closes = self.now + traits.breaker;
         let process = &mut self.node(id).process;
@@ -130,7 +130,7 @@ impl Cluster {
             self.exit(id, 1);
         } else if was_connected && (self.had_fault || !self.is_busy) {
             // A node that breaks in a starved warm-up would look like a follower that refuses requests.
-            self.after_lost_connection(id);
+            self.after_lost_connection(id, loss);
         }
     }
 
