@@ -16,6 +16,10 @@
 //! Invariant: a verdict depends only on the history and on when the budget ran out. Nothing here reads a
 //! clock or iterates over a map with a random order.
 
+// Only the benchmarks need it. `Cargo.toml` says why it is a dependency.
+#[cfg(feature = "benches")]
+use criterion as _;
+
 mod model;
 mod operations;
 mod report;

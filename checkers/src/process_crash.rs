@@ -175,7 +175,7 @@ mod tests {
         let verdict =
             checker.check(&crate::notation::history(&lines.collect::<String>()), &Budget::unlimited());
         assert_ne!(verdict.valid, Validity::Unknown, "{steps}: {}", verdict.summary);
-        verdict.anomalies.first().map(|anomaly| anomaly.name.clone()).unwrap_or_default()
+        verdict.anomalies.first().map_or_default(|anomaly| anomaly.name.clone())
     }
 
     #[test]

@@ -196,8 +196,7 @@ impl Workload for Records {
             return Request::new("create", [("value", invocation.value.clone())]);
         }
         let record = number(invocation.key.as_ref()).and_then(|number| self.by_value.get(&number));
-        Request::new("fetch", [("id", record.map(|record| record.id.clone()).unwrap_or_default())])
-            .read_only()
+        Request::new("fetch", [("id", record.map_or_default(|record| record.id.clone()))]).read_only()
     }
 
     fn response(&self, invocation: &Invocation, reply: &Body) -> Result<Value, String> {

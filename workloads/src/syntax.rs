@@ -157,7 +157,7 @@ impl Syntax {
             self.arguments.iter().map(|argument| argument.name.clone()).zip(values).collect();
         let key = self.key.map(|position| words(&fields.remove(position).1));
         let value = match self.shape {
-            Shape::Single => fields.pop().map(|(_, value)| value).unwrap_or_default(),
+            Shape::Single => fields.pop().map_or_default(|(_, value)| value),
             Shape::Object => Value::Object(fields.into_iter().collect()),
             Shape::List => fields.into_iter().map(|(_, value)| value).collect(),
         };

@@ -596,10 +596,7 @@ mod tests {
         let mut rows: Vec<(Vec<String>, String)> = Vec::new();
         for info in all().iter().filter(|info| info.options.len() > 1) {
             let cells = [MixOption::Reads, MixOption::Keys, MixOption::KeyLifetime].map(|option| {
-                Mix::defaults(info.options)
-                    .get(option)
-                    .map(|default| option.text(default))
-                    .unwrap_or_default()
+                Mix::defaults(info.options).get(option).map_or_default(|default| option.text(default))
             });
             let (name, cells) = (format!("`{}`", info.name), cells.join(" | "));
             match rows.iter_mut().find(|(_, other)| *other == cells) {

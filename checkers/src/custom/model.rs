@@ -80,8 +80,7 @@ impl RemoteModel {
         let object =
             |value: &Value| if value.is_object() { value.clone() } else { json!({ "value": value }) };
         for pair in history.pairs().filter(|pair| pair.outcome() != Kind::Fail) {
-            let (input, output) =
-                (object(&pair.invoke.value), returned(&pair).map(object).unwrap_or_default());
+            let (input, output) = (object(&pair.invoke.value), returned(&pair).map_or_default(object));
             let question = format!("\"f\":{},\"input\":{input},\"output\":{output}}}", json!(pair.invoke.f));
             let number = numbers.entry(question.clone()).or_insert_with(|| {
                 let (is_indeterminate, is_read) = (output.is_null(), reads.contains(&pair.invoke.f));

@@ -165,7 +165,7 @@ impl KeySolver<'_> {
         let KeySolver { history, result, search, .. } = self;
         result.unwrap_or_else(|| KeyResult::Undecided {
             size: search.as_ref().map_or(history.operations.len(), |search| search.effort().size),
-            farthest: search.map(|mut search| search.farthest(history.initial)).unwrap_or_default(),
+            farthest: search.map_or_default(|mut search| search.farthest(history.initial)),
         })
     }
 }

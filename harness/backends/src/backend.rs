@@ -94,7 +94,7 @@ pub trait NodeBackend: Debug + Send {
 
     /// The last lines of the node's log.
     fn last_lines(&self, node: &Node) -> Vec<String> {
-        node.lifecycle.process().map(NodeProcess::last_lines).unwrap_or_default()
+        node.lifecycle.process().map_or_default(NodeProcess::last_lines)
     }
 
     /// The node's health, if the backend knows it without a check of the system file.

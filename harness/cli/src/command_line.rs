@@ -140,7 +140,7 @@ impl Command {
             Command::Test(TestArguments { output, kubernetes, .. })
             | Command::Explore(ExploreArguments { output, kubernetes, .. })
             | Command::Sim(SimArguments { output, kubernetes, .. }) => {
-                Some(output).filter(|_| !kubernetes.print_manifests)?
+                (!kubernetes.print_manifests).then_some(output)?
             }
             Command::Shell(shell) => &shell.output,
             Command::Zoo(zoo) => &zoo.output,

@@ -156,7 +156,7 @@ impl Driver {
         let has_entries = plan.system.kind.program().is_some_and(|program| !program.known.is_empty());
         let has_flag = matches!(command.split(' ').nth(1), Some("test" | "explore"));
         let flag = if has_entries && has_flag && !self.shared.use_known { " --no-known" } else { "" };
-        let place = std::env::var(REPEAT_WITH).map(|flags| format!(" {flags}")).unwrap_or_default();
+        let place = std::env::var(REPEAT_WITH).map_or_default(|flags| format!(" {flags}"));
         format!("{command}{flag}{place}")
     }
 

@@ -27,12 +27,12 @@ impl Diversion {
 
     /// Returns the results that were not taken.
     pub(crate) fn close(&self) -> VecDeque<Event> {
-        self.lock().take().map(|open| open.events).unwrap_or_default()
+        self.lock().take().map_or_default(|open| open.events)
     }
 
     /// The nodes that were ready when the diversion was opened.
     pub(crate) fn ready(&self) -> Vec<NodeId> {
-        self.lock().as_ref().map(|open| open.ready.clone()).unwrap_or_default()
+        self.lock().as_ref().map_or_default(|open| open.ready.clone())
     }
 
     /// Adds the result of a call. Returns false if the diversion is closed.

@@ -386,8 +386,9 @@ mod tests {
         );
         let delay = Duration::from_millis(50);
         assert_eq!(share(LinkRule { delay, ..rule }, |f| f.deliveries[0].at == Time(50_000_000)), 2000);
-        assert!(
-            share(LinkRule { jitter: delay, ..rule }, |f| f.deliveries[0].at <= Time(50_000_000)) == 2000
+        assert_eq!(
+            share(LinkRule { jitter: delay, ..rule }, |f| f.deliveries[0].at <= Time(50_000_000)),
+            2000
         );
     }
 

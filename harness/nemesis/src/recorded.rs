@@ -133,7 +133,7 @@ impl RecordedFaults {
         let disruption = self.disruption(id);
         let targets = [&hit(&disruption, recorded)[..], disruption.nodes()].concat();
         let is_hit = |node| self.active.values().any(|active| hit(active, recorded).contains(&node));
-        let peers = cluster.roles.of(named).map(|role| cluster.roles.nodes(&role.name)).unwrap_or_default();
+        let peers = cluster.roles.of(named).map_or_default(|role| cluster.roles.nodes(&role.name));
         match (targets.contains(&named), leader.is_some_and(|leader| targets.contains(&leader))) {
             (false, true) => Aim::HitsLeader,
             (false, false) | (true, true) => Aim::Same,

@@ -4,3 +4,7 @@
 pub(crate) use rashomon_empty_derives::{Args, JsonSchema};
 #[cfg(feature = "cli")]
 pub(crate) use {clap::Args, schemars::JsonSchema};
+
+// A dependency cannot be limited to builds without a feature.
+#[cfg(feature = "cli")]
+use rashomon_empty_derives as _;

@@ -503,7 +503,7 @@ pub struct ProbeMatch {
 
 /// An error in a plan.
 #[derive(Clone, Debug, PartialEq, Eq, Error)]
-#[error("{origin}{}: {reason}", line.map(|line| format!(":{line}")).unwrap_or_default())]
+#[error("{origin}{}: {reason}", line.map_or_default(|line| format!(":{line}")))]
 pub struct PlanError {
     /// The file or flag that is wrong.
     pub origin: String,

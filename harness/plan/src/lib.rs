@@ -442,7 +442,7 @@ impl Plan {
             }
             _ => PlanError::of_flags(reason),
         };
-        let mut asked = overlay(file.map(|(file, ..)| file).unwrap_or_default(), flags);
+        let mut asked = overlay(file.map_or_default(|(file, ..)| file), flags);
         let named_options = asked.workload_options.clone();
         // The empty token matches the first line of the file.
         let name = system_name(&asked).map_err(|reason| wrong("", reason))?;

@@ -124,7 +124,7 @@ pub(super) fn supports(kind: FaultKind, system: &System) -> Result<(), String> {
     }
     match kind {
         FaultKind::Custom(name) => {
-            let custom = program.map(ExternalProgram::custom_faults).unwrap_or_default();
+            let custom = program.map_or_default(ExternalProgram::custom_faults);
             let known = FaultKind::builtin_names().chain(custom.iter().map(FaultKind::name));
             Err(registry::unknown("fault", name.as_str(), known))
         }
@@ -183,7 +183,7 @@ pub(super) fn supports_at(
     }
     let named = targets.iter().flat_map(|target| match target {
         Target::Nodes(nodes) => nodes,
-        other => other.role().map(|role| roles.nodes(role)).unwrap_or_default(),
+        other => other.role().map_or_default(|role| roles.nodes(role)),
     });
     named.filter_map(|node| roles.of(*node)).try_for_each(|role| match kind {
         _ if role.operational_faults.contains(&kind) => Ok(()),

@@ -36,7 +36,7 @@ impl Plan {
 
     /// The kinds of fault that the plan could have in this environment.
     pub fn possible_kinds_in(&self, environment: Environment) -> Vec<FaultKind> {
-        let custom = self.system.kind.external().map(ExternalProgram::custom_faults).unwrap_or_default();
+        let custom = self.system.kind.external().map_or_default(ExternalProgram::custom_faults);
         let world = self.capabilities(environment);
         let kinds = custom.into_iter().chain(FaultKind::builtin());
         kinds

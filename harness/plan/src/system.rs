@@ -266,7 +266,7 @@ impl System {
 
     /// The container images of an external program.
     pub fn images(&self) -> Vec<UsedImage> {
-        self.kind.external().map(ExternalProgram::images).unwrap_or_default()
+        self.kind.external().map_or_default(ExternalProgram::images)
     }
 
     /// Starts the system in virtual time.

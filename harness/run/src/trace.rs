@@ -114,7 +114,7 @@ impl RunTrace {
     /// The output, after the events of a live world were added: those whose order is settled, or `all`.
     fn output(&self, all: bool) -> MutexGuard<'_, Output> {
         let mut output = self.lock();
-        for event in self.0.queue.get().map(|queue| queue.take(all)).unwrap_or_default() {
+        for event in self.0.queue.get().map_or_default(|queue| queue.take(all)) {
             output.write(event);
         }
         output
@@ -122,7 +122,7 @@ impl RunTrace {
 
     /// The current state of each node that describes itself.
     pub(crate) fn states(&self) -> BTreeMap<NodeId, Map<String, Value>> {
-        self.output(true).writer.as_ref().map(|writer| writer.states().clone()).unwrap_or_default()
+        self.output(true).writer.as_ref().map_or_default(|writer| writer.states().clone())
     }
 
     /// Lets `show` take some of the messages that were not shown yet. `None` unless the run has a shell.

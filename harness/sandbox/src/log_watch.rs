@@ -127,7 +127,7 @@ impl LogWatch {
     /// The findings so far.
     pub fn findings(&self) -> LogFindings {
         let findings = self.findings.lock().unwrap_or_else(PoisonError::into_inner).clone();
-        let own = self.fatal.as_ref().map(|fatal| format!("(?:{fatal})|")).unwrap_or_default();
+        let own = self.fatal.as_ref().map_or_default(|fatal| format!("(?:{fatal})|"));
         LogFindings { fatal_pattern: own + DETECTORS, ..findings }
     }
 }

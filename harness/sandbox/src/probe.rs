@@ -23,11 +23,9 @@ pub fn check_url(url: &str, tls: Option<&Tls>) -> Result<(), Reason> {
             kind: if status == 429 { ReasonKind::Throttled } else { ReasonKind::Unavailable },
             text: format!("{url} answers with status {status}"),
         }),
-        Err(error) => Err(format!(
-            "{url}: {error}{}",
-            tls.map(|tls| format!(" (see {})", tls.place)).unwrap_or_default()
-        )
-        .into()),
+        Err(error) => {
+            Err(format!("{url}: {error}{}", tls.map_or_default(|tls| format!(" (see {})", tls.place))).into())
+        }
     }
 }
 

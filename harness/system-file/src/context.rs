@@ -143,7 +143,7 @@ impl<'a> NodeContext<'a> {
     /// The node's published ports, as pairs of the port at the clients' 127.0.0.1 and the port at the node.
     /// If the file has `[tests]`, a node without `ports` publishes the port in its `ready`.
     pub fn published_ports(self) -> Vec<(u16, u16)> {
-        let published = self.container().map(|own| own.options.published.clone()).unwrap_or_default();
+        let published = self.container().map_or_default(|own| own.options.published.clone());
         match &self.role().ready {
             Some(NodeCondition::Tcp(url) | NodeCondition::Http(url, _))
                 if published.is_empty() && self.program.tests.is_some() && self.role().clients =>

@@ -76,7 +76,7 @@ impl Program {
         let port =
             adapter.ports().get(kind).copied().flatten().map_or(port.to_owned(), |own| own.to_string());
         let value = |name: &str| if name == rashomon_adapters::HTTP_PORT { port.as_str() } else { host };
-        let base = adapter.base().map(|base| base.expand(value)).unwrap_or_default();
+        let base = adapter.base().map_or_default(|base| base.expand(value));
         adapter.describe(kind).map_or(kind.to_owned(), |text| {
             text.replacen(' ', &format!(" {}", base.trim_end_matches('/')), 1)
         })

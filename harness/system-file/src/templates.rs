@@ -90,7 +90,7 @@ impl FileTemplate {
                 .trim();
             let detail = match error.kind() {
                 ErrorKind::OutOfFuel => format!(": a template may take at most {FUEL} steps"),
-                _ => error.detail().map(|detail| format!(": {detail}")).unwrap_or_default(),
+                _ => error.detail().map_or_default(|detail| format!(": {detail}")),
             };
             let reason =
                 secrets::redact(&format!("{}{}{detail}, in `{line:.200}`", self.source.reason, error.kind()));

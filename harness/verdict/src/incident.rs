@@ -198,7 +198,7 @@ impl fmt::Display for Incident {
                 f,
                 "inconclusive: {symptom}. That is no recovery, but the samples are too few to rule out \
                  chance{}",
-                errors.map(|errors| format!(". {}", advice(errors))).unwrap_or_default()
+                errors.map_or_default(|errors| format!(". {}", advice(errors)))
             ),
             Incident::FailingHealthCheck { node, results, error } => write!(
                 f,

@@ -206,7 +206,7 @@ fn take_stuck_work(checkers: &mut Vec<Verdict>, record: &Record, guarantees: Gua
     let mut observations = Vec::new();
     let Some([timeout, operation]) = &record.closing else { return observations };
     checkers.retain(|verdict| {
-        let timeouts = find(&verdict.checker).map(|entry| entry.timeout_anomalies).unwrap_or_default();
+        let timeouts = find(&verdict.checker).map_or_default(|entry| entry.timeout_anomalies);
         let has_waited = verdict.anomalies.iter().any(|anomaly| timeouts.contains(&anomaly.name.as_str()));
         let symptom = Symptom::Late(if has_waited { timeout } else { operation }.clone());
         let is_tolerated = check::is_stuck(verdict) && tolerate(&symptom, guarantees, record).is_some();
@@ -242,7 +242,7 @@ fn inconclusive(
     };
     let reason = used.tolerance.spec().reason;
     let Anomaly { name, because, .. } = anomaly;
-    let error = rashomon_results::cause(anomaly).map(|line| format!(": {line:.200}")).unwrap_or_default();
+    let error = rashomon_results::cause(anomaly).map_or_default(|line| format!(": {line:.200}"));
     Problem::new(
         cause,
         format!("inconclusive: {reason} ({detail}), which may explain {name}: {because}{error}{advice}"),

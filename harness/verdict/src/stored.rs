@@ -53,7 +53,7 @@ impl JudgedRun {
 ///
 /// Fails if a file of the run is missing, has changed, or has an unknown version.
 pub fn judge_folder(folder: &RunFolder, options: Options<'_>) -> Result<JudgedRun, StoreError> {
-    let names = folder.facts::<Facts>()?.map(|facts| facts.clusters).unwrap_or_default();
+    let names = folder.facts::<Facts>()?.map_or_default(|facts| facts.clusters);
     let mut runs = Vec::new();
     for name in names.iter().flatten() {
         let other =

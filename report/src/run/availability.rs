@@ -138,7 +138,7 @@ fn request(invoke: &Op, completion: Option<&Op>, writes: &[String]) -> Request {
 /// The outages of clients that ran from `start` to `end`.
 fn uptime(parts: &Parts<'_>, start: Time, end: Time) -> Uptime {
     let rate = parts.plan.and_then(|plan| PlanView::new(plan).requests_per_second()).unwrap_or(0);
-    let writes = parts.verdict.map(|verdict| &verdict.write_operations[..]).unwrap_or_default();
+    let writes = parts.verdict.map_or_default(|verdict| &verdict.write_operations[..]);
     let pairs = parts.history.pairs().filter(|pair| (start..=end).contains(&pair.invoke.time));
     let requests = pairs.map(|pair| request(pair.invoke, pair.completion, writes)).collect();
     Observations { start, end, rate, requests, ..Observations::default() }.uptime()
@@ -266,7 +266,7 @@ fn counts(period: &Period) -> Markup {
 
 /// Renders the total effect of each kind of fault.
 pub(crate) fn coverage(parts: &Parts<'_>) -> Markup {
-    let coverage = parts.verdict.map(|verdict| &verdict.coverage[..]).unwrap_or_default();
+    let coverage = parts.verdict.map_or_default(|verdict| &verdict.coverage[..]);
     html! {
         section #faults {
             h2 { "Effects of the faults" }

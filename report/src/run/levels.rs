@@ -45,7 +45,7 @@ pub(crate) fn section(parts: &Parts<'_>) -> Markup {
 }
 
 fn tables<'a>(parts: &Parts<'a>) -> impl Iterator<Item = Markup> + use<'a> {
-    let checkers = parts.verdict.map(|verdict| &verdict.checkers[..]).unwrap_or_default();
+    let checkers = parts.verdict.map_or_default(|verdict| &verdict.checkers[..]);
     checkers.iter().filter_map(table)
 }
 

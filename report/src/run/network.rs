@@ -152,7 +152,7 @@ enum Column {
 }
 
 fn nodes(parts: &Parts<'_>) -> Markup {
-    let reports = parts.network.map(|network| &network.nodes[..]).unwrap_or_default();
+    let reports = parts.network.map_or_default(|network| &network.nodes[..]);
     let columns = [
         (Column::Role, reports.iter().any(|report| report.role.is_some())),
         (Column::Starts, reports.iter().any(|report| report.starts > 0)),

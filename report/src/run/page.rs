@@ -111,12 +111,12 @@ fn page(parts: &Parts<'_>) -> String {
     }
     let operations = Operations::new(parts.history);
     let traced = parts.verdict.filter(|_| parts.trace.is_some());
-    let trails = traced.map(|verdict| Trails::new(verdict, parts.history)).unwrap_or_default();
+    let trails = traced.map_or_default(|verdict| Trails::new(verdict, parts.history));
     let data = Data::new(parts, &spans, &operations, &trails);
     let end = data::end_of_page(parts, &spans);
     let anomaly = logs::drawn(parts).into_iter().find_map(|anomaly| moment(anomaly, parts.history));
     let focus = anomaly.or(spans.first().map(|span| span.from)).unwrap_or_default();
-    let trace = parts.trace.map(|trace| stepper::pack(trace, &trails, focus)).unwrap_or_default();
+    let trace = parts.trace.map_or_default(|trace| stepper::pack(trace, &trails, focus));
     let page = html! {
         (DOCTYPE)
         html lang="en" {

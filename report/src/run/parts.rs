@@ -63,7 +63,7 @@ impl<'a> Parts<'a> {
     }
 
     pub(crate) fn names(&self) -> NodeNames {
-        self.verdict.map(|verdict| verdict.names.clone()).unwrap_or_default()
+        self.verdict.map_or_default(|verdict| verdict.names.clone())
     }
 
     /// The faults of the run, each with its start and end. `known` adds nodes of the cluster that no fault
@@ -79,7 +79,7 @@ impl<'a> Parts<'a> {
 
     /// Whether shrinking removed everything that the failure does not need.
     pub(crate) fn is_minimal(&self) -> bool {
-        let checkers = self.verdict.map(|verdict| &verdict.checkers[..]).unwrap_or_default();
+        let checkers = self.verdict.map_or_default(|verdict| &verdict.checkers[..]);
         self.shrunk.is_some_and(|shrunk| shrunk.is_minimal(checkers))
     }
 

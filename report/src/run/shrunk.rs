@@ -72,8 +72,7 @@ fn causes(parts: &Parts<'_>, spans: &[FaultSpan]) -> impl Iterator<Item = Cause>
     });
     let operations = parts.history.pairs().map(|pair| {
         let (action, result) = describe::in_short(pair.invoke, pair.completion);
-        let key =
-            pair.invoke.key.as_ref().map(|key| format!(" on {} {key}", parts.noun())).unwrap_or_default();
+        let key = pair.invoke.key.as_ref().map_or_default(|key| format!(" on {} {key}", parts.noun()));
         let text = describe::clean(&format!("client {}: {action}{key} → {result}", pair.invoke.process), 300);
         Cause { at: pair.invoke.time, class: "operation", text }
     });

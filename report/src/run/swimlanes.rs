@@ -360,7 +360,7 @@ pub(crate) fn precedence(pairs: &[Pair<'_>]) -> Vec<(usize, usize)> {
 
 /// The operations of the longest possible order, with their numbers.
 fn numbered<'p, 'a>(placed: &'p [Placed<'a>], order: Option<&LongestOrder>) -> Vec<(usize, &'p Placed<'a>)> {
-    let steps = order.map(|order| &order.steps[..]).unwrap_or_default();
+    let steps = order.map_or_default(|order| &order.steps[..]);
     let find = |(number, step): (usize, &super::order::Step)| {
         placed.iter().find(|op| op.invoke.index == step.op).map(|op| (number + 1, op))
     };

@@ -113,7 +113,7 @@ pub(super) fn missing_shards(suites: &[Suite]) -> Vec<String> {
             (None, 1) => (1, String::new()),
             (None, most) => (most, format!(" in at least one of {most} jobs")),
         };
-        let command = command.as_ref().map(|command| format!(": {command}")).unwrap_or_default();
+        let command = command.as_ref().map_or_default(|command| format!(": {command}"));
         let indices = (1..=of).filter(|index| counts.get(index).is_none_or(|count| *count < expected));
         missing.extend(indices.map(|index| format!("shard {index}/{of} is missing{place}{command}")));
     }

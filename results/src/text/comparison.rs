@@ -161,9 +161,7 @@ fn change_fields(keys: &[String], contrasts: &[&Contrast]) -> Vec<String> {
             contrasts.iter().find(|contrast| contrast.quantity.key == *key).map(|found| found.medians());
         let numbers = medians.map(|[earlier, now]| [earlier.value, now.value - earlier.value]);
         fields.extend(
-            numbers
-                .map(|numbers| numbers.map(|number| Reading::exact(number).value.to_string()))
-                .unwrap_or_default(),
+            numbers.map_or_default(|numbers| numbers.map(|number| Reading::exact(number).value.to_string())),
         );
     }
     let clear = contrasts.iter().filter(|contrast| contrast.is_clear());

@@ -315,7 +315,7 @@ pub const KEY: &str = "key";
 /// Formats the phrase that follows the name of an anomaly or operation, such as ` on job 19`. Empty without a
 /// key.
 pub(crate) fn on_key(noun: &str, key: Option<&String>) -> String {
-    key.map(|key| format!(" on {noun} {}", clean(key, 40))).unwrap_or_default()
+    key.map_or_default(|key| format!(" on {noun} {}", clean(key, 40)))
 }
 
 /// The anomalies that a checker found: `stale-read on key 3`, `stale-read on key 3 and 2 more`.

@@ -287,7 +287,7 @@ fn checked(verdict: &Verdict, noun: &str) -> Outcome {
         Validity::Invalid => {
             let mut text = String::new();
             for anomaly in &verdict.anomalies {
-                let key = anomaly.key.as_ref().map(|key| format!(" on {noun} {key}")).unwrap_or_default();
+                let key = anomaly.key.as_ref().map_or_default(|key| format!(" on {noun} {key}"));
                 let _ = writeln!(text, "{}{key}: {}", anomaly.name, anomaly.because);
                 if !anomaly.events.is_empty() {
                     let events: Vec<String> = anomaly.events.iter().map(u64::to_string).collect();

@@ -19,7 +19,7 @@ pub const MAX_BLOCK: usize = 20_000;
 /// The verdict, and a table of cases with the command that repeats each.
 pub fn render(suite: &Suite) -> String {
     let services = suite.services();
-    let checked = suite.headline().map(|headline| format!(" ({})", text(&headline))).unwrap_or_default();
+    let checked = suite.headline().map_or_default(|headline| format!(" ({})", text(&headline)));
     let mut page = format!("## {}: {}{checked}\n\n", word(suite.status), text(&suite.name));
     if let Some(baseline) = &suite.baseline {
         let _ = writeln!(page, "**{}**\n", text(&baseline.to_string()));
@@ -82,7 +82,7 @@ pub fn render(suite: &Suite) -> String {
                 text(&describe::shortened(&case.summary, 200))
             },
             describe::span(Duration::from_secs_f64(case.info.seconds)),
-            case.info.again().map(code).unwrap_or_default().replace('|', "\\|")
+            case.info.again().map_or_default(code).replace('|', "\\|")
         );
     }
     if suite.cases.len() > CASES {
@@ -118,7 +118,7 @@ fn findings(suite: &Suite, page: &mut String) {
         }
     }
     for (label, line, command) in suite.baseline.iter().flat_map(Baseline::gone).take(CASES) {
-        let check = command.map(|command| format!("; check it with {}", code(command))).unwrap_or_default();
+        let check = command.map_or_default(|command| format!("; check it with {}", code(command)));
         let _ = writeln!(page, "\n**{label}:** {}{check}", text(&line));
     }
     for entry in &suite.unused_known {

@@ -74,7 +74,7 @@ impl CoverTree {
 
     /// Updates the minima above the leaf of a moment.
     fn update_above(&mut self, moment: u32) {
-        let mut node = (self.leaves + moment as usize) >> 1;
+        let mut node = usize::midpoint(self.leaves, moment as usize);
         while node > 0 {
             let least = self.nodes[2 * node].least.min(self.nodes[2 * node + 1].least);
             self.nodes[node].least = least + self.nodes[node].added;

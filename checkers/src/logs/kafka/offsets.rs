@@ -40,12 +40,12 @@ pub(super) fn check(
     let mut checker = OffsetChecker { transactions, logs, findings, skips, sorted: Vec::new() };
     let mut clients: FxHashMap<Process, Client> = FxHashMap::default();
     let mut assignments = transactions.assignments.iter().peekable();
-    for number in 0..transactions.list.len() {
+    for (number, transaction) in transactions.list.iter().enumerate() {
         budget.check(number as u64, 0)?;
         while let Some(assignment) = assignments.next_if(|assignment| assignment.place <= number) {
             clients.entry(assignment.process).or_default().assign(assignment);
         }
-        let client = clients.entry(transactions.list[number].process).or_default();
+        let client = clients.entry(transaction.process).or_default();
         checker.check_polls(number as u32, client);
         checker.check_sends(number as u32, client);
     }

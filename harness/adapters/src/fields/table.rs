@@ -183,7 +183,7 @@ impl Table {
         field: &Field,
         others: impl IntoIterator<Item = &'a str>,
     ) -> ProgramError {
-        let known: Vec<&str> = self.keys.map(Keys::names).unwrap_or_default();
+        let known: Vec<&str> = self.keys.map_or_default(Keys::names);
         field.unknown_in(&self.name, &[known, others.into_iter().collect()].concat())
     }
 

@@ -19,7 +19,7 @@ pub(super) struct Conditions {
 
 impl Conditions {
     pub(super) fn read(table: &mut Table, key: &'static str) -> Result<Conditions, ProgramError> {
-        let place = table.clone().take(key).map(|field| field.place()).unwrap_or_default();
+        let place = table.clone().take(key).map_or_default(|field| field.place());
         let entry = |field: &Field| Ok((Selector::read(field, &field.name)?, field.expected_json()?));
         Ok(Conditions { entries: table.entries(key)?.iter().map(entry).collect::<Result<_, _>>()?, place })
     }

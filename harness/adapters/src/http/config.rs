@@ -358,7 +358,7 @@ impl Adapter for HttpClient {
         let session = self.logs_in.then(Session::default);
         let http = Http {
             address: address.initial,
-            node: Template::parse("{node}").map(|node| expand(&node)).unwrap_or_default(),
+            node: Template::parse("{node}").map_or_default(|node| expand(&node)),
             host: self.host.as_ref().map_or_else(|| host.to_owned(), expand),
             prefix: prefix.trim_end_matches('/').to_owned(),
             tls,

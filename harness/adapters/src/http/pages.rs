@@ -193,8 +193,7 @@ impl Http {
         for line in set_cookie_lines(headers) {
             cookies.push((without_query(&sent.path).to_owned(), line.to_owned()));
         }
-        let path =
-            format!("{}{}", url.path(), url.query().map(|query| format!("?{query}")).unwrap_or_default());
+        let path = format!("{}{}", url.path(), url.query().map_or_default(|query| format!("?{query}")));
         Some(Redirect { address, host, path, cookies, count: sent.count + 1 })
     }
 }

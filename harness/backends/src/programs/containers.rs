@@ -202,11 +202,7 @@ impl Containers {
     }
 
     fn users(&self, mount: &Mount) -> Vec<MountUser<'_>> {
-        self.config
-            .program
-            .as_deref()
-            .map(|program| program.users_of(mount, self.config.nodes))
-            .unwrap_or_default()
+        self.config.program.as_deref().map_or_default(|program| program.users_of(mount, self.config.nodes))
     }
 
     /// The node whose disk stores the files that `node` sees at `mount`. `None` if no single node owns the

@@ -53,7 +53,7 @@ impl Programs {
             .process()
             .and_then(|process| process.data_files.as_ref())
             .map(|pattern| context.regex(pattern));
-        let own = context.dir().strip_prefix(&dir).map(Path::to_owned).unwrap_or_default();
+        let own = context.dir().strip_prefix(&dir).map_or_default(Path::to_owned);
         let rendered: Vec<PathBuf> =
             context.role().files().iter().map(|file| own.join(context.expand(&file.path))).collect();
         let is_data = move |path: &Path| match &pattern {

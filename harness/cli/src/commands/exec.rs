@@ -29,7 +29,7 @@ pub(crate) struct ExecArguments {
 }
 
 pub(crate) fn run(ExecArguments { node, run, command }: &ExecArguments) -> Exit {
-    let names = RunFolder::open(run).map(|run| run.names()).unwrap_or_default();
+    let names = RunFolder::open(run).map_or_default(|run| run.names());
     let folder = match names.parse(node) {
         Ok(id) => run.join(format!("nodes/{id}")),
         Err(error) => return fail(Exit::Usage, &error),

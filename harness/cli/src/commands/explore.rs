@@ -322,7 +322,7 @@ fn conclude(
         );
         outln!(
             "  reached {}{}",
-            failovers.map(|count| counted(count, "failover", "failovers") + ", ").unwrap_or_default(),
+            failovers.map_or_default(|count| counted(count, "failover", "failovers") + ", "),
             counted(restarts, "restart", "restarts")
         );
         for summary in suite.points.summaries() {

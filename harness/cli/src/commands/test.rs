@@ -299,7 +299,7 @@ impl ManyRuns<'_> {
             parts.push(part);
             examples.extend(results.highlights.example);
         }
-        let times = arguments.times.map(|times| format!(" --times {times}")).unwrap_or_default();
+        let times = arguments.times.map_or_default(|times| format!(" --times {times}"));
         let full_length = if arguments.full_length { " --full-length" } else { "" };
         let length = arguments.budget.flags_with(arguments.seeds);
         let flags = format!("{full_length}{}{times}{length}", trial_flags(arguments));
@@ -371,9 +371,9 @@ fn trial_flags(arguments: &TestArguments) -> String {
 /// Plans runs of the same plan and seed: `--times` many, or else as many as fit into `--budget`, or one.
 fn repeated(arguments: &TestArguments, plan: Plan, command: &str, shard: Shard) -> (Work, Runs<'static>) {
     let count = arguments.times.or((!arguments.budget.is_set()).then_some(shard.count(1)));
-    let times = count.map(|times| format!(" --times {times}")).unwrap_or_default();
+    let times = count.map_or_default(|times| format!(" --times {times}"));
     let all = format!("{command}{}{times}{}", trial_flags(arguments), arguments.budget.flags_with(None));
-    let total = count.map(|times| format!(" of {times}")).unwrap_or_default();
+    let total = count.map_or_default(|times| format!(" of {times}"));
     let first = plan.clone();
     let command = command.to_owned();
     let run = move |number| {

@@ -68,7 +68,7 @@ pub(crate) struct BudgetArguments {
 impl BudgetArguments {
     /// The budget, which begins now.
     pub(crate) fn start(&self) -> TimeBudget {
-        self.budget.map(TimeBudget::start).unwrap_or_default()
+        self.budget.map_or_default(TimeBudget::start)
     }
 
     pub(crate) fn is_set(&self) -> bool {

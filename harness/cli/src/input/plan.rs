@@ -42,7 +42,7 @@ impl PlanRequest {
         let read = path.map(rashomon_plan::read_with_names).transpose()?;
         let replayed =
             replay.map(rashomon_plan::replay::replay).transpose()?.map(|file| (file, String::new()));
-        let origin = path.or(replay).map(|path| path.display().to_string()).unwrap_or_default();
+        let origin = path.or(replay).map_or_default(|path| path.display().to_string());
         let mut file = read.or(replayed).map(|(file, text)| (file, origin, text));
         if let Some((file, ..)) = &mut file
             && let Some(path) = path.map(Path::to_owned).or(replay.map(|run| run.join("plan.json")))
@@ -77,11 +77,11 @@ impl PlanRequest {
         }
         let system = named_program(&flags, file.as_ref().map(|(file, ..)| file))?;
         if let Some((file, origin, text)) = file.as_mut().filter(|_| path.is_some()) {
-            let names = system.as_ref().map(|system| system.names()).unwrap_or_default();
+            let names = system.as_ref().map_or_default(|system| system.names());
             rashomon_plan::resolve_names(file, origin, text, names)?;
         }
         let program = system.as_ref().and_then(|system| system.kind.program());
-        let custom = program.map(Program::custom_faults).unwrap_or_default();
+        let custom = program.map_or_default(Program::custom_faults);
         let kinds = arguments.nemesis.as_ref().map(|text| rashomon_plan::parse_kinds(text, &custom));
         let kinds = kinds.transpose().map_err(|error| wrong("--nemesis", error.to_string()))?;
         let default_seed = program
@@ -170,7 +170,7 @@ impl PlanRequest {
         if self.program.is_none() {
             self.plan(None, 0)?;
         }
-        let file = self.file.as_ref().map(|(file, ..)| file.clone()).unwrap_or_default();
+        let file = self.file.as_ref().map_or_default(|(file, ..)| file.clone());
         Demands::new(self.flags.clone(), file, self.program.as_deref(), self.faults.clone())
     }
 
@@ -195,8 +195,7 @@ fn cannot_simulate(program: &str) -> PlanError {
         "haproxy" | "nginx" => Some("load_balancer"),
         _ => name.strip_prefix("real-").filter(|model| registry::system(model).is_ok()),
     };
-    let advice =
-        model.map(|model| format!("; did you mean `{model}`, which is a model of it?")).unwrap_or_default();
+    let advice = model.map_or_default(|model| format!("; did you mean `{model}`, which is a model of it?"));
     PlanError::of_flags(format!("{program} is a program; only reference systems can be simulated{advice}"))
 }
 

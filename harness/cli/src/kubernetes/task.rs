@@ -260,7 +260,7 @@ fn forwarded(paths: &Paths) -> Vec<String> {
     let mut words = vec![verb.to_owned()];
     for flag in definition.find_subcommand(verb).into_iter().flat_map(clap::Command::get_arguments) {
         let id = flag.get_id().as_str();
-        let prefix = flag.get_long().map(|name| format!("--{name}=")).unwrap_or_default();
+        let prefix = flag.get_long().map_or_default(|name| format!("--{name}="));
         let is_local = LOCAL_FLAGS.contains(&id) || flag.get_help_heading() == Some(HEADING);
         if let Some(path) = paths.flags.get(id) {
             words.push(prefix + path);

@@ -191,7 +191,7 @@ fn key_table(names: &[&str]) -> String {
         let owners = names.iter().filter(has_key).map(|name| name.replace("_REQUEST", "").to_lowercase());
         let owners = format!(" of {}", owners.collect::<Vec<_>>().join(", "));
         let owners = if names.len() > 1 { &owners } else { "" };
-        let default = key.default.map(|json| format!(" [`{json}`]")).unwrap_or_default();
+        let default = key.default.map_or_default(|json| format!(" [`{json}`]"));
         let mut meaning = key.meaning.to_owned();
         for (words, target) in key.links {
             assert!(meaning.contains(words), "the description of `{}` lacks `{words}`", key.name);

@@ -66,7 +66,7 @@ impl Fault {
     pub fn targets(&self) -> Vec<Target> {
         match self {
             Fault::Partition { shape } => shape.targets(),
-            _ => self.target().map(|target| target.parts().to_vec()).unwrap_or_default(),
+            _ => self.target().map_or_default(|target| target.parts().to_vec()),
         }
     }
 
@@ -381,8 +381,8 @@ impl Shape {
         };
         match self {
             Shape::One => alone(shuffled[0]),
-            Shape::Leader => cluster.leader.map(alone).unwrap_or_default(),
-            Shape::Follower => cluster.follower(&[], rng).map(alone).unwrap_or_default(),
+            Shape::Leader => cluster.leader.map_or_default(alone),
+            Shape::Follower => cluster.follower(&[], rng).map_or_default(alone),
             Shape::Halves => split(&nodes[..half], &nodes[half..]),
             Shape::RandomHalves => split(&shuffled[..half], &shuffled[half..]),
             Shape::Minority => {

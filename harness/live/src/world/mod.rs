@@ -126,7 +126,7 @@ impl LiveWorld {
     pub fn written_paths(&self, node: NodeId) -> BTreeSet<PathBuf> {
         let node = &self.nodes[node];
         let is_command = node.context().is_some_and(|context| context.container().is_none());
-        node.pid().filter(|_| is_command).map(open_files::written_paths).unwrap_or_default()
+        node.pid().filter(|_| is_command).map_or_default(open_files::written_paths)
     }
 
     /// Sentences about ports of localhost that were tried on the wrong machine. They may explain a failure.

@@ -326,7 +326,7 @@ pub fn planned(fault: Fault, point: &Point, cluster: &Cluster<'_>, rng: &mut Rng
         _ => {
             // A node that is down now may reach the point when it recovers.
             let disruption = fault.resolve(&Cluster { running: cluster.nodes, ..cluster.clone() }, rng);
-            let nodes = disruption.map(|disruption| disruption.nodes().to_vec()).unwrap_or_default();
+            let nodes = disruption.map_or_default(|disruption| disruption.nodes().to_vec());
             (fault.at(Target::Nodes(nodes.clone())), nodes)
         }
     };

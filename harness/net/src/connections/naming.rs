@@ -74,7 +74,7 @@ pub(super) fn name(data: &[u8]) -> String {
             words(line, is_cut && line.as_ptr_range().end == start.as_ptr_range().end)
         }
         [_, _, _, _, b'{', b'"', text @ ..] => words(text, is_cut),
-        _ => sql(start).map(|statement| words(statement, is_cut)).unwrap_or_default(),
+        _ => sql(start).map_or_default(|statement| words(statement, is_cut)),
     };
     if !name.is_empty() {
         return name;

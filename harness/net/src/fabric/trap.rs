@@ -38,7 +38,7 @@ impl FrameTrap {
         let Ok(header) = frame::decode(datagram) else { return Some(Route::Forward) };
         let kind = || {
             let message = (self.system.messages.decode)(frame::payload(datagram));
-            message.as_ref().map(self.system.message_kind).unwrap_or_default()
+            message.as_ref().map_or_default(self.system.message_kind)
         };
         match self.trap.route(link, header.incarnation, kind, || packet.to_vec()) {
             Passage::Pass => Some(Route::Forward),

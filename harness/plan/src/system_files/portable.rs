@@ -70,9 +70,8 @@ fn locate_system(
     machine: Machine,
 ) -> Result<Vec<String>, StoreError> {
     let (named, variant) = split_variant(&copy.argument);
-    let argument = |file: &Path| {
-        file.display().to_string() + &variant.map(|name| format!(":{name}")).unwrap_or_default()
-    };
+    let argument =
+        |file: &Path| file.display().to_string() + &variant.map_or_default(|name| format!(":{name}"));
     let stored = copy.file(run);
     for file in [Path::new(named), &copy.original].into_iter().filter(|file| file.is_file()) {
         // An error in the file is reported when the plan is built.

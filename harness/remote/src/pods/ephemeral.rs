@@ -51,7 +51,7 @@ pub(super) fn for_network() -> Value {
 /// capabilities as the processes.
 pub(super) fn for_processes(pod: &Pod, name: &str, allows_ptrace: bool) -> Value {
     let target = pod.specifications().find(|container| container["name"] == name);
-    let mut context = target.map(|target| target["securityContext"].clone()).unwrap_or_default();
+    let mut context = target.map_or_default(|target| target["securityContext"].clone());
     let setting = |key: &str| context.get(key).unwrap_or(&pod.json["spec"]["securityContext"][key]).clone();
     if allows_ptrace {
         context = as_root(&["SYS_PTRACE", "DAC_OVERRIDE"]);

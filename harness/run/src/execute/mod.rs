@@ -402,7 +402,7 @@ fn perform(
     record
         .incidents
         .extend(notes::missed_points(&plan, &record).map(|missed| (record.totals.duration, missed)));
-    record.connections = world.connections().map(Connections::opened).unwrap_or_default();
+    record.connections = world.connections().map_or_default(Connections::opened);
     world.take_node_logs().iter().try_for_each(|(node, entries)| folder.write_node_log(*node, entries))?;
 
     observer.event(&Event::Phase(Phase::Stopping));
@@ -560,7 +560,7 @@ fn write_plan(plan: &Plan, command: &str, folder: &RunFolder) -> Result<Value, S
 fn with_injected_faults(plan: Plan, record: &Record, folder: &RunFolder) -> Result<Plan, StoreError> {
     let totals = &record.totals;
     let stalls = if plan.clocks.stretch { &record.stalls } else { &Stalls::NONE };
-    let mut entries = folder.schedule()?.map(|schedule| schedule.entries).unwrap_or_default();
+    let mut entries = folder.schedule()?.map_or_default(|schedule| schedule.entries);
     rashomon_plan::replay::remove_stalls(&mut entries, stalls);
     let faults = rashomon_plan::replay::recorded_since(&entries, stalls.active(Time::ZERO..totals.start));
     let time_limit = Duration::from_secs(stalls.active(totals.tested_span()).as_secs() + 1);

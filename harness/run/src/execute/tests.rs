@@ -77,7 +77,7 @@ fn a_seed_gives_the_same_run_every_time() {
         .collect();
     let texts = || plans.iter().map(|plan| text(&run(plan, false))).collect::<BTreeSet<_>>();
     let first = texts();
-    assert!(first == texts());
+    assert_eq!(first, texts());
     assert_eq!(first.len(), plans.len(), "other seeds give other runs");
 }
 
@@ -96,7 +96,7 @@ fn encoding_messages_and_records_changes_nothing() {
 #[test]
 fn a_trace_changes_nothing() {
     let traced = run(&all_faults(3), true);
-    assert!(text(&traced) == text(&run(&all_faults(3), false)));
+    assert_eq!(text(&traced), text(&run(&all_faults(3), false)));
     for kind in ["message", "request", "answer", "timer", "durable", "boot"] {
         assert!(traced.trace.events.iter().any(|event| json!(event)["what"] == kind), "{kind}");
     }

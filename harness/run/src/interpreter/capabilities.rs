@@ -9,7 +9,7 @@ use rashomon_core::{
 
 /// The resource usage of the nodes so far. All fields are `None` if the world does not measure it.
 pub(super) fn usage(world: &mut dyn World) -> Usage {
-    world.instrumentation().map(Instrumentation::usage).unwrap_or_default()
+    world.instrumentation().map_or_default(Instrumentation::usage)
 }
 
 /// Sets the timeouts of clients to a multiple of the configured timeouts. The clients of Maelstrom
@@ -22,24 +22,24 @@ pub(super) fn scale_timeouts(world: &mut dyn World, times: u32) {
 
 /// How many messages each link has delivered so far. Empty if the world does not count them.
 pub(super) fn delivered(world: &mut dyn World) -> Vec<(Link, u64)> {
-    world.instrumentation().map(Instrumentation::delivered).unwrap_or_default()
+    world.instrumentation().map_or_default(Instrumentation::delivered)
 }
 
 /// Begins the health checks that are due, and returns the ready nodes that have a health check. Only
 /// supervised programs have health checks.
 pub(super) fn start_health_checks(world: &mut dyn World) -> Vec<NodeId> {
-    world.supervision().map(Supervision::check_health).unwrap_or_default()
+    world.supervision().map_or_default(Supervision::check_health)
 }
 
 /// The links and ports of the TCP connections so far. Empty if the world does not observe connections.
 pub(super) fn opened_connections(world: &dyn World) -> Vec<(Link, u16)> {
-    world.connections().map(Connections::opened).unwrap_or_default()
+    world.connections().map_or_default(Connections::opened)
 }
 
 /// The connections that faults have broken without notice. Empty if the world does not observe
 /// connections.
 pub(super) fn silent_connections(world: &dyn World) -> Vec<SilentConnection> {
-    world.connections().map(Connections::silent).unwrap_or_default()
+    world.connections().map_or_default(Connections::silent)
 }
 
 /// How many packets with data the nodes have sent to clients and tests, if the world can count them.
@@ -49,5 +49,5 @@ pub(super) fn replies_to_clients(world: &dyn World) -> Option<u64> {
 
 /// The last lines that a node has printed, as evidence for a failure. Empty if nodes are not processes.
 pub(super) fn last_output(world: &dyn World, node: NodeId) -> String {
-    world.diagnostics().map(|diagnostics| diagnostics.last_output(node)).unwrap_or_default()
+    world.diagnostics().map_or_default(|diagnostics| diagnostics.last_output(node))
 }

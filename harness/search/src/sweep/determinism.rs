@@ -121,7 +121,7 @@ pub(super) fn run_unless(
 
 impl Difference {
     fn new(plan: &Plan, first: Mismatch) -> Difference {
-        let trace = || run(plan, true).map(|run| run.trace.events).unwrap_or_default();
+        let trace = || run(plan, true).map_or_default(|run| run.trace.events);
         Difference {
             seed: plan.seed.0,
             first,

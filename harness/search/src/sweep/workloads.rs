@@ -22,7 +22,7 @@ pub fn workload_order(served: &[String], seed: Seed) -> Vec<String> {
     let mut distinct = Vec::new();
     let mut similar = Vec::new();
     for name in shuffled {
-        let ops = registry::workload(&name).map(|workload| workload.ops).unwrap_or_default();
+        let ops = registry::workload(&name).map_or_default(|workload| workload.ops);
         if distinct.is_empty() || ops.iter().any(|op| !sent.contains(op)) {
             distinct.push(name);
         } else {

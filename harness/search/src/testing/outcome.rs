@@ -150,7 +150,7 @@ impl TestOutcome {
 
 /// A line for each fault of a run.
 fn faults(run: &FinishedRun) -> Result<String, RunError> {
-    let entries = run.folder.schedule()?.map(|schedule| schedule.entries).unwrap_or_default();
+    let entries = run.folder.schedule()?.map_or_default(|schedule| schedule.entries);
     let mut lines = Vec::new();
     let nodes = NodeId::first(run.plan["nodes"].as_u64().unwrap_or_default() as u16).into_iter().collect();
     for entry in entries.iter().filter(|entry| entry.event == ScheduleEvent::Intent) {

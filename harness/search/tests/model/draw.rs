@@ -229,7 +229,7 @@ fn faults(layout: Layout, flaw: Option<Flaw>) -> impl Strategy<Value = String> {
     });
     let trials = (kinds.clone(), any::<bool>(), sometimes((10..40_u64).prop_map(Some))).prop_map(
         |(kinds, search, limit)| {
-            let limit = limit.map(|limit| format!("time-limit = '{limit}s'\n")).unwrap_or_default();
+            let limit = limit.map_or_default(|limit| format!("time-limit = '{limit}s'\n"));
             format!("{limit}nemesis = {{ kinds = {kinds:?}, adaptive = true, search = {search} }}")
         },
     );

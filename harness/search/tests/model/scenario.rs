@@ -60,7 +60,7 @@ impl Scenario {
             no_trace: true,
             use_known: true,
             keep_going: self.keep_going && budget.is_none(),
-            budget: budget.map(|length| TimeBudget::start_on(&host, length)).unwrap_or_default(),
+            budget: budget.map_or_default(|length| TimeBudget::start_on(&host, length)),
             host,
             ..Settings::default()
         };

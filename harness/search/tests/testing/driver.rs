@@ -53,6 +53,7 @@ impl Registers {
     }
 }
 
+#[expect(clippy::unused_async_trait_impl, reason = "users write these methods in this way")]
 impl Service for Registers {
     async fn request(&self, _: NodeId, request: Value) -> Result<Value, RequestError> {
         if self.has(Fault::Refuses) || self.0 == Fault::NeverStarts {

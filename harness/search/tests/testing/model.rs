@@ -125,6 +125,7 @@ struct InMemory {
     now: Cell<Duration>,
 }
 
+#[expect(clippy::unused_async_trait_impl, reason = "users write these methods in this way")]
 impl Service for InMemory {
     async fn request(&self, _: NodeId, request: Value) -> Result<Value, RequestError> {
         let reply = self.counters.borrow_mut().apply(&request);

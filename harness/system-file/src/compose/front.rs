@@ -215,7 +215,7 @@ impl Project {
         let service = front(&self.services)?;
         // If the health check has a URL with this port, the port is known to speak HTTP and needs no probing.
         let health = service.health_url().filter(|(port, _)| service.http_port() == Some(*port));
-        let port = health.as_ref().map(|(port, _)| format!(", port = {port}")).unwrap_or_default();
+        let port = health.as_ref().map_or_default(|(port, _)| format!(", port = {port}"));
         let mut requests = vec![(service.role.as_str(), "home".to_owned(), format!("\"/\"{port}"))];
         if let Some((_, path)) = health.filter(|(_, path)| path != "/") {
             requests.push((&service.role, "health".to_owned(), format!("\"{path}\"{port}")));
@@ -281,7 +281,7 @@ mod tests {
 
     fn chosen(services: &Value) -> String {
         let all = read(services);
-        front(&all).map(|one| format!("{}:{}", one.role, one.http_port().unwrap_or(0))).unwrap_or_default()
+        front(&all).map_or_default(|one| format!("{}:{}", one.role, one.http_port().unwrap_or(0)))
     }
 
     #[test]

@@ -403,7 +403,7 @@ impl Service {
             return;
         }
         // Docker takes the first free port of a range.
-        let published = port.published.as_ref().map(ToString::to_string).unwrap_or_default();
+        let published = port.published.as_ref().map_or_default(ToString::to_string);
         if let Some(Ok(outside @ 1..)) = published.split('-').next().map(str::parse::<u16>) {
             self.options.published.push((outside, target));
         }

@@ -53,7 +53,7 @@ impl Triage<'_> {
             suspects: faults.iter().map(|(fault, _)| fault.id).collect(),
             is_guess: needed.is_none() && last_end.is_some_and(|end| end <= from),
             held: held_between(self.faults, from, until),
-            mix: mix_at(from).or_else(|| mix_at(until)).map(|span| span.mix).unwrap_or_default(),
+            mix: mix_at(from).or_else(|| mix_at(until)).map_or_default(|span| span.mix),
         }
     }
 

@@ -109,7 +109,7 @@ impl Signature {
             Some(NodePhase::Serving) => " while serving",
             None => "",
         };
-        format!("{names}{}{during}", fault.map(|fault| format!(" after {fault}")).unwrap_or_default())
+        format!("{names}{}{during}", fault.map_or_default(|fault| format!(" after {fault}")))
     }
 
     /// The title of an entry in the system file. Its `log` pattern is left out, since an arbitrary regular
@@ -121,7 +121,7 @@ impl Signature {
             (None, Some(target)) => Some(format!("a fault of {target}")),
             (None, None) => None,
         };
-        let role = entry.role.as_ref().map(|role| format!(", in {role}")).unwrap_or_default();
+        let role = entry.role.as_ref().map_or_default(|role| format!(", in {role}"));
         Signature::of(entry).conditions(fault.as_deref()) + &role
     }
 
@@ -214,8 +214,8 @@ pub(super) fn crash_summary(found: &Occurrence) -> String {
     let Some(error) = last_error(found) else {
         return format!("{} without an error message", ending(crash));
     };
-    let earlier = earlier_error(found).map(|error| format!(" after {error}")).unwrap_or_default();
-    let frame = found.origin.as_ref().map(|origin| format!(" at {}", origin.frame)).unwrap_or_default();
+    let earlier = earlier_error(found).map_or_default(|error| format!(" after {error}"));
+    let frame = found.origin.as_ref().map_or_default(|origin| format!(" at {}", origin.frame));
     format!("{}: {error}{earlier}{frame}", ending(crash))
 }
 

@@ -222,5 +222,5 @@ pub(super) fn is_traceback_heading(line: &str) -> bool {
 fn length(fault: &InjectedFault) -> String {
     let (word, end) =
         if fault.kind.ends_process() { ("back", fault.ready) } else { ("healed", Some(fault.until)) };
-    end.map(|end| format!(" ({word} after {:.1} s)", end.since(fault.from).as_secs_f64())).unwrap_or_default()
+    end.map_or_default(|end| format!(" ({word} after {:.1} s)", end.since(fault.from).as_secs_f64()))
 }

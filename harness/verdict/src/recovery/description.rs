@@ -40,7 +40,7 @@ pub(super) fn symptom(
     backlog: BacklogFacts,
 ) -> String {
     let seconds = format!("{:.0} s", timeline.active(*since, timeline.until).as_secs_f64());
-    let baseline = timeline.series(signal).map(|series| series.baseline).unwrap_or_default();
+    let baseline = timeline.series(signal).map_or_default(|series| series.baseline);
     let compared = |what: &str| {
         format!(
             "{} of {} {what} in {seconds}, and {} of {} before the first fault",

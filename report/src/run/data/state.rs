@@ -85,7 +85,7 @@ pub(crate) fn shown<'a>(parts: &Parts<'a>) -> Vec<ShownView<'a>> {
 }
 
 fn anomalies<'a>(parts: &Parts<'a>) -> impl Iterator<Item = &'a Anomaly> {
-    let checkers = parts.verdict.map(|verdict| &verdict.checkers[..]).unwrap_or_default();
+    let checkers = parts.verdict.map_or_default(|verdict| &verdict.checkers[..]);
     checkers.iter().flat_map(|checker| &checker.anomalies).take(ANOMALIES)
 }
 

@@ -248,5 +248,5 @@ fn conclusion(
 }
 
 fn in_brackets(contrast: &Contrast) -> String {
-    contrast.ratio().map(|ratio| format!(" ({ratio})")).unwrap_or_default()
+    contrast.ratio().map_or_default(|ratio| format!(" ({ratio})"))
 }

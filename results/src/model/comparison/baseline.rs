@@ -110,7 +110,7 @@ impl Baseline {
 
 /// A system, a varied value and a fault in words: `raft 3 (kill leader)`.
 pub(super) fn name(system: &str, value: Option<&str>, fault: &str) -> String {
-    format!("{system}{} ({fault})", value.map(|value| format!(" {value}")).unwrap_or_default())
+    format!("{system}{} ({fault})", value.map_or_default(|value| format!(" {value}")))
 }
 
 /// The document in `folder`, or else those of its comparisons, the newest first. The link `latest` is of no

@@ -105,7 +105,7 @@ impl Comparison {
     /// Sorts the findings of both comparisons. None counts as fixed, since a measurement is no search.
     pub(super) fn findings(&self, baseline: &Baseline) -> Findings {
         let title = |system: &str, value: &Option<String>, finding: &str| {
-            let value = value.as_ref().map(|value| format!(" {value}")).unwrap_or_default();
+            let value = value.as_ref().map_or_default(|value| format!(" {value}"));
             describe::clean(&format!("{system}{value}, {finding}"), MAX_TEXT)
         };
         let mut now = BTreeSet::new();

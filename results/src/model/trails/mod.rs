@@ -172,7 +172,7 @@ impl Trails {
     fn of_request(&self, client: u64, at: Time) -> TrailSet {
         let operations = self.operations.get(&client).map_or(&[][..], Vec::as_slice);
         let next = operations.get(operations.partition_point(|(period, _)| period.end <= at));
-        next.filter(|(period, _)| period.contains(&at)).map(|(_, trails)| *trails).unwrap_or_default()
+        next.filter(|(period, _)| period.contains(&at)).map_or_default(|(_, trails)| *trails)
     }
 }
 

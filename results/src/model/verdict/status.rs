@@ -72,6 +72,6 @@ impl Status {
     /// The worst run decides. A vacuous run counts only if no other run proves anything.
     pub fn of_runs(runs: impl Iterator<Item = (Status, bool)>) -> Status {
         let worst = runs.max_by_key(|(status, is_vacuous)| (!is_vacuous, *status));
-        worst.map(|(status, _)| status).unwrap_or_default()
+        worst.map_or_default(|(status, _)| status)
     }
 }

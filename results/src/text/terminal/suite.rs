@@ -19,7 +19,7 @@ const MAX_VERBOSE_FAILURES: usize = 50;
 pub fn render_suite(suite: &Suite, example: Option<&Shown<'_>>, style: Style) -> String {
     let mut page = Page::new(style);
     let services = suite.services();
-    let checked = suite.headline().map(|text| format!(": {text}")).unwrap_or_default();
+    let checked = suite.headline().map_or_default(|text| format!(": {text}"));
     page.banner(suite.status, &format!("{}{checked}", suite.name));
     if let Some(baseline) = &suite.baseline {
         page.bullet("", &baseline.to_string());

@@ -64,7 +64,7 @@ impl ViewService {
         let Some(primary) = self.view.primary.filter(|_| self.acknowledged) else { return false };
         let backup = self.view.backup.filter(|backup| self.alive.contains(backup));
         let next = if self.alive.contains(&primary) {
-            Some(primary).filter(|_| backup.is_none())
+            backup.is_none().then_some(primary)
         } else {
             backup.filter(|_| self.complete || cx.has(LAGGING_BACKUP_PROMOTED))
         };

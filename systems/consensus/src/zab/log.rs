@@ -21,7 +21,7 @@ pub(super) struct Log(SharedList<Transaction>);
 impl Log {
     /// The last transaction.
     pub(super) fn last(&self) -> Zxid {
-        self.0.last().map(|transaction| transaction.zxid).unwrap_or_default()
+        self.0.last().map_or_default(|transaction| transaction.zxid)
     }
 
     /// How many transactions there are up to this one.

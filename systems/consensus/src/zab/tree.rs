@@ -134,7 +134,7 @@ impl Tree {
             }
             Change::Delete(path) => (path, None),
             Change::OpenSession(former) => {
-                let changed = former.map(|former| self.close(former)).unwrap_or_default();
+                let changed = former.map_or_default(|former| self.close(former));
                 self.sessions.insert(SessionId(zxid.into()));
                 return changed;
             }

@@ -54,7 +54,7 @@ fn znodes() -> StateView<Probe> {
 
 /// Describes a znode for the report, such as `7, version 2, session 1.4`.
 fn describe(stat: &Stat) -> String {
-    let owner = stat.node.owner.map(|session| format!(", session {session}")).unwrap_or_default();
+    let owner = stat.node.owner.map_or_default(|session| format!(", session {session}"));
     format!("{}, version {}{owner}", stat.node.value, stat.node.version)
 }
 

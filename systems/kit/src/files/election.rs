@@ -57,7 +57,7 @@ impl<T: From<ElectionCall>> Candidate<T> {
 
     /// A guard that holds only until another epoch begins.
     pub fn fence(&self) -> Guard {
-        Guard(EPOCH.to_owned(), Some(self.held.as_ref().map(|(_, text)| text.clone()).unwrap_or_default()))
+        Guard(EPOCH.to_owned(), Some(self.held.as_ref().map_or_default(|(_, text)| text.clone())))
     }
 
     /// Reads a file or a folder of the store.

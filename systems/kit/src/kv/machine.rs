@@ -150,7 +150,7 @@ impl Machine {
         match query {
             Query::Read { key } => Reply::ReadOk { value: self.registers.get(key).copied() },
             Query::ReadSet { key } => Reply::ReadSetOk {
-                value: self.sets.get(key).map(|set| set.iter().copied().collect()).unwrap_or_default(),
+                value: self.sets.get(key).map_or_default(|set| set.iter().copied().collect()),
             },
         }
     }

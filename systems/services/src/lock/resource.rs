@@ -54,7 +54,7 @@ impl Cell {
     fn last_access(&self) -> Option<String> {
         let Entry { owner, token, step, .. } = self.journal.last()?;
         let access = if *step == 0 { "read" } else { "write" };
-        let token = token.map(|token| format!(" with token {token}")).unwrap_or_default();
+        let token = token.map_or_default(|token| format!(" with token {token}"));
         Some(format!("{access} of {owner}{token}"))
     }
 }

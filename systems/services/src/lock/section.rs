@@ -31,7 +31,7 @@ impl Section {
 
     /// The lock, the token and the stage: `lock x, token 3: reads`.
     pub(super) fn describe(&self) -> String {
-        let token = self.claim.token.map(|token| format!(", token {token}")).unwrap_or_default();
+        let token = self.claim.token.map_or_default(|token| format!(", token {token}"));
         let stage = match self.stage {
             Stage::Acquiring => format!("acquires, {} grants", self.claim.granted.len()),
             Stage::Reading => "reads".to_owned(),

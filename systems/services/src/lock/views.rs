@@ -36,6 +36,6 @@ fn accesses() -> StateView<Probe> {
 
 /// The holder comes first, so that the lane has its colour.
 fn section(owner: Owner, token: Option<Token>) -> String {
-    let token = token.map(|token| format!(", token {token}")).unwrap_or_default();
+    let token = token.map_or_default(|token| format!(", token {token}"));
     format!("{} section {}{token}", owner.node, owner.section)
 }

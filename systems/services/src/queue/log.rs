@@ -33,7 +33,7 @@ pub(super) struct Log {
 impl Log {
     /// Where it ends.
     pub(super) fn end(&self) -> End {
-        let epoch = self.entries.last().map(|entry| entry.epoch).unwrap_or_default();
+        let epoch = self.entries.last().map_or_default(|entry| entry.epoch);
         End { epoch, offset: Offset(self.entries.len() as u64) }
     }
 
@@ -47,7 +47,7 @@ impl Log {
     /// The end of the log if it had only the records before `to`.
     pub(super) fn end_at(&self, to: Offset) -> End {
         let before = self.range(Offset(to.0.saturating_sub(1)), to).next();
-        End { epoch: before.map(|(_, entry)| entry.epoch).unwrap_or_default(), offset: to }
+        End { epoch: before.map_or_default(|(_, entry)| entry.epoch), offset: to }
     }
 
     /// The records from one offset up to another, with their offsets.

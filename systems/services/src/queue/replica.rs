@@ -89,7 +89,7 @@ impl Replica {
             self.inherited = self.log.end();
             info!("partition {}: {}; its own log ends at {:?}", self.partition, self.state, self.inherited);
             // The next leader may or may not have the records that clients wait for.
-            let former = self.leadership.take().map(|former| former.waiting).unwrap_or_default();
+            let former = self.leadership.take().map_or_default(|former| former.waiting);
             for ticket in former.into_values().flatten() {
                 cx.refuse(ticket, RpcError::new(ErrorCode::Crash, "no longer the leader"));
             }

@@ -117,7 +117,7 @@ impl ClusterMap {
 
     /// The state of an OSD. A node that is not an OSD counts as down.
     pub(super) fn osd(&self, node: NodeId) -> OsdState {
-        self.number_of(node).map(|osd| self.osds[osd]).unwrap_or_default()
+        self.number_of(node).map_or_default(|osd| self.osds[osd])
     }
 
     pub(super) fn apply(&mut self, increment: i64) {

@@ -76,6 +76,6 @@ impl System for Ceph {
     }
 
     fn state_views(setup: &Setup) -> Vec<StateView<Probe>> {
-        Config::new(setup).map(|config| views::all(&config)).unwrap_or_default()
+        Config::new(setup).map_or_default(|config| views::all(&config))
     }
 }

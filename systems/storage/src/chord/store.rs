@@ -116,7 +116,7 @@ impl ChordNode {
                 None
             }
             Ask::ReadSet { key } | Ask::Lookup { key } => {
-                Some(self.sets.get(key).map(|set| BTreeSet::clone(&set.elements)).unwrap_or_default())
+                Some(self.sets.get(key).map_or_default(|set| BTreeSet::clone(&set.elements)))
             }
         }
     }

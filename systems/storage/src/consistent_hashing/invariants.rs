@@ -54,7 +54,7 @@ fn replicas_converge() -> Invariant<Probe> {
                 for (key, (copy, replicas)) in copies(node).into_iter().flatten() {
                     for replica in replicas.iter().filter(|replica| status.contains_key(replica)) {
                         let own = copies(replica).and_then(|copies| copies.get(key));
-                        let own = own.map(|(own, _)| own.clone()).unwrap_or_default();
+                        let own = own.map_or_default(|(own, _)| own.clone());
                         let mut merged = own.clone();
                         merged.merge(copy);
                         if merged != own {

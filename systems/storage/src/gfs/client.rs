@@ -196,7 +196,7 @@ impl Client {
                 (Data { length: data.length.min(chunk_size - *from % chunk_size), ..*data }, location)
             }
         };
-        let mut pipeline = locations.first().map(|location| location.replicas.clone()).unwrap_or_default();
+        let mut pipeline = locations.first().map_or_default(|location| location.replicas.clone());
         *location = locations.into_iter().next();
         pipeline.shuffle(cx.rng());
         if let Some(first) = pipeline.pop() {

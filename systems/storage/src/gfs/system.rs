@@ -144,8 +144,6 @@ impl System for Gfs {
     }
 
     fn state_views(setup: &Setup) -> Vec<StateView<Probe>> {
-        Config::new(setup)
-            .map(|config| vec![views::chunks(), views::figures(config.copies)])
-            .unwrap_or_default()
+        Config::new(setup).map_or_default(|config| vec![views::chunks(), views::figures(config.copies)])
     }
 }

@@ -148,8 +148,6 @@ impl System for Hdfs {
     }
 
     fn state_views(setup: &Setup) -> Vec<StateView<Probe>> {
-        Config::new(setup)
-            .map(|config| vec![views::blocks(), views::figures(config.copies)])
-            .unwrap_or_default()
+        Config::new(setup).map_or_default(|config| vec![views::blocks(), views::figures(config.copies)])
     }
 }

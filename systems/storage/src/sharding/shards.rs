@@ -331,7 +331,7 @@ mod tests {
         configure(&mut to, 2, 1, &[1]);
         configure(&mut to, 2, 2, &[2]);
         for part in parts.iter().rev().chain(&parts) {
-            assert!(to.expects(part.id, false) == write(&mut to, "x").is_err());
+            assert_eq!(to.expects(part.id, false), write(&mut to, "x").is_err());
             run(&mut to, &Command::Receive(part.clone())).unwrap();
         }
         assert!(write(&mut to, "x").is_ok(), "the group has all parts");

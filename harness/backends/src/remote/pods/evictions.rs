@@ -47,7 +47,7 @@ impl Pods {
             return false;
         };
         let pods = nodes[first].context().and_then(|context| context.role().launch.pods());
-        let owners = pods.map(|pods| pods.permissions.rollouts.clone()).unwrap_or_default();
+        let owners = pods.map_or_default(|pods| pods.permissions.rollouts.clone());
         let mut roles = self.watches.iter().map(|(_, role)| role);
         let role = roles.find(|role| role.contains(&first)).cloned().unwrap_or_default();
         let is_due = |node: &NodeId| turns.contains(&(fault, *node)) && nodes[*node].is_serving();

@@ -151,7 +151,7 @@ impl Pods {
         } else {
             None
         };
-        let lines = log.or(fetched.as_ref()).map(|log| log.reader.last_lines(LAST_LINES)).unwrap_or_default();
+        let lines = log.or(fetched.as_ref()).map_or_default(|log| log.reader.last_lines(LAST_LINES));
         let startup = &state.startup;
         let started = if log.is_some() || !is_of_node { startup.started_at() } else { now };
         let ready_for = if log.is_some() { startup.ready_for(now) } else { Duration::ZERO };

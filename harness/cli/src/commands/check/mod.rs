@@ -120,7 +120,7 @@ pub(crate) fn run(arguments: &CheckArguments) -> Result<Exit, CommandError> {
 /// The metadata of a history. For a run folder, it includes the run's system, workload and seed.
 fn info(source: &Source, arguments: &CheckArguments) -> RunInfo {
     let verdict = origin::folder(source).and_then(|folder| folder.verdict().ok()?);
-    let known = verdict.map(|verdict| verdict.info).unwrap_or_default();
+    let known = verdict.map_or_default(|verdict| verdict.info);
     let mut command = format!("{} check {}", program(), quoted(&source.to_string()));
     let flags = [
         ("--model", arguments.model.clone()),

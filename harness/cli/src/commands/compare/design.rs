@@ -156,7 +156,7 @@ fn preferences(plan: &Plan) -> Vec<&str> {
     let mut names = vec![plan.workload.as_str()];
     for name in &system.workloads {
         names.push(name);
-        names.extend(system.workload(name).map(|info| info.implies).unwrap_or_default());
+        names.extend(system.workload(name).map_or_default(|info| info.implies));
     }
     names.retain(|name| {
         !system.ruled_out.iter().any(|(what, _)| matches!(what, RuledOut::Workload(other) if other == name))

@@ -124,8 +124,7 @@ fn execute_all(
                 .measurement
                 .as_ref()
                 .and_then(|measurement| measurement.readings.get(&Metric::Outage));
-            let outage =
-                outage.map(|outage| format!(", outage {}", Metric::Outage.show(*outage))).unwrap_or_default();
+            let outage = outage.map_or_default(|outage| format!(", outage {}", Metric::Outage.show(*outage)));
             let is_starved = verdict.measurement.as_ref().is_some_and(|measurement| measurement.starved);
             let outage = if is_starved { outage + ", on a starved machine" } else { outage };
             let number = comparison.runs.len() + 1;

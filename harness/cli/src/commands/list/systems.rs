@@ -60,7 +60,7 @@ fn details(system: &System) {
         ("nodes", system.nodes.to_string()),
         ("workloads", system.workloads.join(", ")),
         ("fails by design", system.flaw.map_or("", |flaw| flaw.summary).to_owned()),
-        ("expected anomalies", system.flaw.map(|flaw| flaw.anomalies.join(", ")).unwrap_or_default()),
+        ("expected anomalies", system.flaw.map_or_default(|flaw| flaw.anomalies.join(", "))),
     ];
     table([&system.name, &system.summary], facts);
     let variant =

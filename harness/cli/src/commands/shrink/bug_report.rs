@@ -30,12 +30,12 @@ pub(super) fn write(summary: &Summary, plan: &Plan, original: &Path) -> anyhow::
     let verdict = run.verdict()?;
     let found = verdict.as_ref().and_then(|verdict| summary.original.finding_in(verdict));
     let finding = found.as_ref().unwrap_or(&summary.original.finding);
-    let checkers = verdict.map(|verdict| verdict.checkers).unwrap_or_default();
+    let checkers = verdict.map_or_default(|verdict| verdict.checkers);
     let is_source =
         |row: &&rashomon_core::Verdict| row.checker == finding.checker && !row.anomalies.is_empty();
-    let class = checkers.iter().find(is_source).map(|row| row.class).unwrap_or_default();
+    let class = checkers.iter().find(is_source).map_or_default(|row| row.class);
     let program = plan.system.kind.program();
-    let recipe = program.map(|program| Recipe::new(program, plan.nodes, RUN.as_ref())).unwrap_or_default();
+    let recipe = program.map_or_default(|program| Recipe::new(program, plan.nodes, RUN.as_ref()));
     let kernel = std::fs::read_to_string("/proc/sys/kernel/osrelease").unwrap_or_default();
     let is_custom =
         program.is_some_and(|program| program.custom_workloads.iter().any(|own| own.name == plan.workload));

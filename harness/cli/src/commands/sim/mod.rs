@@ -247,7 +247,7 @@ fn run_seeds(
         let done = view.count_case();
         if !progress::is_drawn() && driver.elapsed() >= next_line {
             next_line = driver.elapsed() + PROGRESS_INTERVAL;
-            errln!("{done}{} seeds", asked.map(|count| format!("/{count}")).unwrap_or_default());
+            errln!("{done}{} seeds", asked.map_or_default(|count| format!("/{count}")));
         }
         if case.status == Status::Invalid {
             view.show_failure(format!("{}: {}", selection.case_name(system, &case.name), case.summary));

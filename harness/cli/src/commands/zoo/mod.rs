@@ -233,7 +233,7 @@ fn suite(
         problems.push(format!("interrupted; not run: {}", not_run.join(", ")));
     }
     let only = arguments.system.as_ref();
-    let of = only.map(|system| format!(" {system}")).unwrap_or_default();
+    let of = only.map_or_default(|system| format!(" {system}"));
     let info = RunInfo {
         system: only.cloned(),
         system_version: system_version.clone(),

@@ -217,7 +217,7 @@ impl Canvas {
             }
         };
         let bars: String = latest(run, length).map(bar).collect();
-        let rate = run.rate().map(|rate| format!("{rate:.0}/s")).unwrap_or_default();
+        let rate = run.rate().map_or_default(|rate| format!("{rate:.0}/s"));
         (run.has_clients && !bars.is_empty()).then(|| format!("  {:name_width$}  {bars}  {rate}", "ok"))
     }
 
@@ -242,7 +242,7 @@ impl Canvas {
     /// The last lines of a suite: its latest failure, and how far it is.
     fn suite(self, suite: &Suite, running: usize, elapsed: Duration) -> Vec<String> {
         let Suite { unit, count, budget, done, failure } = suite;
-        let of = count.map(|count| format!(" of {count}")).unwrap_or_default();
+        let of = count.map_or_default(|count| format!(" of {count}"));
         let time = match (budget, count) {
             (Some(budget), _) => format!(" of {}", seconds(*budget)),
             (None, Some(count)) if *done > 0 && done < count => {

@@ -165,7 +165,7 @@ impl Observer for TrialLines<'_> {
             Event::Phase(Phase::Repeating) => Phase::Repeating.title().to_owned(),
             _ => return,
         };
-        let prefix = (self.run)().map(|name| format!("{name}:")).unwrap_or_default();
+        let prefix = (self.run)().map_or_default(|name| format!("{name}:"));
         self.case.print(format!("{prefix}  {line}"));
     }
 }

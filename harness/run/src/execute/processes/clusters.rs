@@ -158,7 +158,7 @@ fn to_avoid(FinishedRun { facts, verdict, .. }: &FinishedRun) -> Avoidance {
     let is_main = |fault: &&InjectedFault| !matches!(fault.kind, FaultKind::SlowDisk | FaultKind::Restart);
     let last = faults.iter().rfind(|fault| named.contains(&fault.kind));
     let fault = last.or(faults.iter().rfind(is_main)).or(faults.last());
-    fault.map(|fault| Avoidance::of(fault.kind, fault.point.as_ref())).unwrap_or_default()
+    fault.map_or_default(|fault| Avoidance::of(fault.kind, fault.point.as_ref()))
 }
 
 /// Gives one run the verdict of the whole test, and the names of the others.

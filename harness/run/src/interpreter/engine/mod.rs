@@ -198,7 +198,7 @@ impl<'a> Interpreter<'a> {
     /// The names of the kinds that the user has asked for, and that no run of the search has injected.
     fn missing_kinds(&self) -> Vec<String> {
         let injected = self.pacing.share_injections(self.faults.injected());
-        let named = self.plan.nemesis.random().map(Random::named_kinds).unwrap_or_default();
+        let named = self.plan.nemesis.random().map_or_default(Random::named_kinds);
         named.iter().filter(|kind| !injected.contains(kind)).map(ToString::to_string).collect()
     }
 

@@ -24,7 +24,7 @@ pub(crate) fn request_line(run: &Interpreter<'_>, invocation: &Invocation) -> St
 /// The request and the error of an operation that did not succeed, and the last output at its node.
 /// Begins with a line break.
 pub(crate) fn evidence(run: &Interpreter<'_>, invocation: &Invocation, op: &Op) -> String {
-    let output = node_of(op).map(|node| last_output(run.world(), node)).unwrap_or_default();
+    let output = node_of(op).map_or_default(|node| last_output(run.world(), node));
     format!(
         "\n{}\nerror:   {}{output}",
         request_line(run, invocation),
@@ -59,9 +59,7 @@ pub(crate) fn outage_evidence(
 ) -> Evidence {
     let mut details = Map::new();
     let text = match (signal, last_error) {
-        (Signal::Verify, _) => {
-            verify.map(|verify| format!(". It {}", verify.last_failure)).unwrap_or_default()
-        }
+        (Signal::Verify, _) => verify.map_or_default(|verify| format!(". It {}", verify.last_failure)),
         (Signal::Ready(node), _) => last_output(run.world(), *node),
         (Signal::Health(node), Some(LastError::HealthCheck(reason))) => {
             format!("\nerror:   {reason}{}", last_output(run.world(), *node))

@@ -96,8 +96,7 @@ pub(crate) fn await_first_read(run: &mut Interpreter<'_>) -> Step {
 pub(crate) fn learn_fallbacks(run: &mut Interpreter<'_>) -> Step<BTreeMap<NodeId, Fallback>> {
     let reads = run.workload().final_reads();
     let read = reads.iter().find(|read| run.baseline().writes.has_key(read.key.as_ref())).or(reads.first());
-    let servers =
-        read.map(|read| serving(run.roles(), &run.workload().request(read).body)).unwrap_or_default();
+    let servers = read.map_or_default(|read| serving(run.roles(), &run.workload().request(read).body));
     let Some(read) = read else { return Ok(BTreeMap::new()) };
     if servers.len() <= 1 {
         return Ok(BTreeMap::new());

@@ -79,7 +79,7 @@ impl Returns {
             if self.executes_requests(node, roles) || !world.ready().contains(&node) {
                 continue;
             }
-            let nodes = self.read.as_ref().map(|read| serving(roles, read)).unwrap_or_default();
+            let nodes = self.read.as_ref().map_or_default(|read| serving(roles, read));
             let fallback = baseline.fallback(node);
             let read = match &self.read {
                 Some(read) if nodes.contains(&node) && fallback != Fallback::Always => read,

@@ -134,7 +134,7 @@ impl SystemView {
         // leader.
         let role = |node| faults.roles.of(node).map(|role| &role.name);
         let within_roles = || {
-            let delivered = world.instrumentation().map(Instrumentation::delivered).unwrap_or_default();
+            let delivered = world.instrumentation().map_or_default(Instrumentation::delivered);
             delivered.into_iter().filter(|(link, _)| role(link.from) == role(link.to)).collect()
         };
         inference.observe_traffic(now, faults.changed == Time::ZERO, within_roles)

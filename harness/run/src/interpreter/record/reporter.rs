@@ -267,7 +267,7 @@ impl<'a> Reporter<'a> {
         let until = world.now();
         let stalls = self.clock.stalls();
         let from = stalls.to_wall(stalls.to_active(until) - period);
-        let damaged = world.diagnostics().map(Diagnostics::damaged).unwrap_or_default();
+        let damaged = world.diagnostics().map_or_default(Diagnostics::damaged);
         let may_refuse =
             world.diagnostics().is_ok_and(|nodes| damaged.iter().any(|node| !nodes.is_stuck_in_start(*node)));
         Late {

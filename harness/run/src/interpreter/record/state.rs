@@ -40,12 +40,12 @@ impl StateRecorder {
             return StateRecorder::new(vec![event_view()]);
         };
         let setup = Setup::new(&system.info, nodes.to_vec(), plan.bugs.clone(), plan.options.clone());
-        StateRecorder::new(setup.map(|setup| (system.state_views)(&setup)).unwrap_or_default())
+        StateRecorder::new(setup.map_or_default(|setup| (system.state_views)(&setup)))
     }
 
     /// A recorder for figures. It has no view, and so costs nothing, unless the plan is measured.
     pub(crate) fn measuring(plan: &Plan, nodes: &[NodeId]) -> StateRecorder {
-        let mut recorder = plan.measure.map(|_| StateRecorder::of(plan, nodes)).unwrap_or_default();
+        let mut recorder = plan.measure.map_or_default(|_| StateRecorder::of(plan, nodes));
         recorder.views.iter_mut().for_each(StateView::measure);
         recorder
     }

@@ -139,7 +139,7 @@ pub(super) fn status(
             };
             let mut row = vec![run.plan().system.names().of(*node), role.name.clone(), process.to_owned()];
             if !states.is_empty() {
-                row.push(states.get(node).map(describe).unwrap_or_default());
+                row.push(states.get(node).map_or_default(describe));
             }
             table.row(row);
         }

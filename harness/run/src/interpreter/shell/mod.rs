@@ -204,7 +204,7 @@ impl Shell {
             Command::Fault(fault, point) => self.inject(run, &fault, point.as_ref())?,
             Command::Heal(number) => self.heal(run, number.map(FaultId))?,
             Command::Status => {
-                let states = self.trace.as_ref().map(RunTrace::states).unwrap_or_default();
+                let states = self.trace.as_ref().map_or_default(RunTrace::states);
                 self.print(&faults::status(run, &states, self.console.width()));
             }
             Command::Messages(filter) => {

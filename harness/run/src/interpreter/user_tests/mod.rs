@@ -117,7 +117,7 @@ impl<'a> Suite<'a> {
             }
         }
         let last_load =
-            last_load.err().map(|failure| format!(". It {}", shortened(Load, &failure))).unwrap_or_default();
+            last_load.err().map_or_default(|failure| format!(". It {}", shortened(Load, &failure)));
         if run.replies().is_none() {
             run.incident(Incident::TestsUnobserved);
         } else if !self.answered.contains(&if verify.is_some() { Verify } else { Load }) {

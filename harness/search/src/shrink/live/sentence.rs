@@ -24,7 +24,7 @@ pub fn sentence(plan: &Plan) -> String {
             (false, true) => "meanwhile ",
             (false, false) => "then ",
         };
-        let leader = step.leader_as.map(|name| format!(" ({name} leads)")).unwrap_or_default();
+        let leader = step.leader_as.map_or_default(|name| format!(" ({name} leads)"));
         parts.push(match &step.point {
             Some(point @ Point::Message(message))
                 if fault.kind().is_connection() || fault.target() == Some(Target::One) =>
