@@ -38,9 +38,10 @@ pub(crate) fn settle(
     let passes = control_run.status <= Status::Known && similar.count() == 0;
     let hangs =
         matches!(symptom, Symptom::Late(Late { deadline: DeadlineKind::Start(_), may_refuse: false, .. }));
+    let had_faults = control_run.coverage.iter().any(|fault| fault.injected > 0);
     let violation = |finding, needed| Some(Settled::Violation { finding, needed });
     match (used.tolerance, used.fault) {
-        (ToleranceRule::LateExit, _) if fails_again => violation(
+        (ToleranceRule::LateExit, _) if fails_again && !had_faults => violation(
             Some("It also exits without a fault, so its restart policy does not cover it".into()),
             None,
         ),

@@ -8,7 +8,7 @@ use std::ops::Range;
 use rashomon_core::{ProcessExit, Stall, Stalls, Time};
 
 use crate::thresholds::{COMPARABLE_STALLS, REACTION_TIME, STARVED_SHARE, STARVED_SPAN};
-use crate::{Conditions, DeadlineKind, Guarantees, Incident, Late, Symptom};
+use crate::{Conditions, DeadlineKind, Guarantees, Incident, InjectedFault, Late, Symptom};
 
 /// Most runs lose a smaller share of their time.
 const NOTABLE_SHARE: f64 = 0.1;
@@ -48,10 +48,13 @@ fn of_exit(exit: &ProcessExit, guarantees: Guarantees, run: Conditions<'_>) -> O
     let stalls = run.stalls;
     let end = exit.at - REACTION_TIME..exit.at;
     let has_starved = has_starved_second(stalls, end.clone());
+    // A start that comes long after a fault follows an exit of the program's own.
+    let is_cause = |fault: &InjectedFault| {
+        fault.is_just_before(exit, stalls) && stalls.active(fault.until..exit.started) <= REACTION_TIME
+    };
     // The exit has repeated after the same fault, and the node had started without one.
-    let is_proven = guarantees.is_control_run
-        && run.faults.iter().any(|fault| fault.is_just_before(exit, stalls))
-        && weak_start(guarantees, run).is_none();
+    let is_proven =
+        guarantees.is_control_run && run.faults.iter().any(is_cause) && weak_start(guarantees, run).is_none();
     // A process may notice only much later that it has lost a connection.
     standstill(stalls, exit.started..exit.at)
         .or_else(|| (has_starved && !is_proven).then(|| describe(stalls, end)))

@@ -207,3 +207,29 @@ fn errors_of_a_burst_count_if_they_end_only_after_a_check_has_begun() {
     let plan = "seed = 60\nrate = 50\nconcurrency = 9\nnemesis = { kinds = ['clock'], adaptive = true, search = false }";
     Scenario::new(program, plan).run().has_status(Status::Unknown).shows("arrivals");
 }
+
+#[test]
+fn a_failed_start_long_after_a_fault_proves_nothing_on_a_busy_machine() {
+    let traits = Traits {
+        slow_start: millis(1801),
+        cold_start: millis(1301),
+        error_percent: 1,
+        exits_without_database: true,
+        has_short_timeouts: true,
+        ..Traits::default()
+    };
+    let program = Program { layout: Layout::Balanced, workload: Workload::TestsOnly, traits, flaw: None };
+    let disturbance = Some(Disturbance::Busy { at: Duration::ZERO, length: seconds(900), factor: 6 });
+    let plan = "seed = 933\nnemesis = { kinds = ['kill'], adaptive = true, search = true }";
+    Scenario { disturbance, ..Scenario::new(program, plan) }.run().has_status(Status::Unknown);
+}
+
+#[test]
+fn refusals_after_a_burst_are_no_errors_of_the_baseline() {
+    let traits =
+        Traits { cold_start: seconds(8), sheds_load: millis(2367), own_tests: true, ..Traits::default() };
+    let program = Program { layout: Layout::Balanced, workload: Workload::Set, traits, flaw: None };
+    let load = "seed = 614\nrate = 20\nconcurrency = 8\ntime-limit = '36s'";
+    let plan = format!("{load}\nnemesis = {{ kinds = ['kill', 'partition'], interval = '6s' }}");
+    Scenario::new(program, &plan).run().assert_valid();
+}
