@@ -225,11 +225,24 @@ fn a_failed_start_long_after_a_fault_proves_nothing_on_a_busy_machine() {
 }
 
 #[test]
-fn refusals_after_a_burst_are_no_errors_of_the_baseline() {
+fn a_skipped_fault_does_not_make_the_refusals_after_a_burst_errors() {
     let traits =
         Traits { cold_start: seconds(8), sheds_load: millis(2367), own_tests: true, ..Traits::default() };
     let program = Program { layout: Layout::Balanced, workload: Workload::Set, traits, flaw: None };
     let load = "seed = 614\nrate = 20\nconcurrency = 8\ntime-limit = '36s'";
     let plan = format!("{load}\nnemesis = {{ kinds = ['kill', 'partition'], interval = '6s' }}");
     Scenario::new(program, &plan).run().assert_valid();
+}
+
+#[test]
+fn stalls_explain_a_final_read_although_the_others_end_on_a_calm_machine() {
+    let traits =
+        Traits { latency: millis(252), breaker: seconds(7), has_short_timeouts: true, ..Traits::default() };
+    let program = Program { layout: Layout::Balanced, workload: Workload::Records, traits, flaw: None };
+    let disturbance = Some(Disturbance::Busy { at: seconds(80), length: seconds(900), factor: 7 });
+    let plan = "seed = 30\nrate = 20\nconcurrency = 4\ntime-limit = '60s'\nnemesis.kinds = []";
+    Scenario { disturbance, ..Scenario::new(program, plan) }
+        .run()
+        .has_status(Status::Unknown)
+        .shows("stalls");
 }

@@ -133,6 +133,11 @@ impl RecoveryFacts {
                 Outcome::Inconclusive(Incident::TooFewSamples { symptom, errors })
             }
             (None, Signal::Verify) if *is_verify_skipped => Outcome::Inconclusive(Incident::VerifySkipped),
+            // One run of `verify` may send any number of requests, each of which may fail now and then. The
+            // few runs before the first fault cannot show that it failed less often then.
+            (None, Signal::Verify) if outage.results.errors < outage.results.total => {
+                Outcome::Inconclusive(Incident::TooFewSamples { symptom, errors: None })
+            }
             (None, signal) => {
                 Outcome::Missed(Box::new(description::missed(timeline, signal, symptom, circumstances)))
             }

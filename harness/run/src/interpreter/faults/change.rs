@@ -53,9 +53,11 @@ impl Faults {
         let (FaultCommand::Skip { id, .. } | FaultCommand::Inject { id, .. } | FaultCommand::Heal { id }) =
             order;
         self.last_id = self.last_id.max(Some(id));
-        // Healing a reset or a blackhole changes nothing, since the connection stays broken.
+        // A skipped fault changes nothing. Nor does healing a reset or a blackhole, since the connection
+        // stays broken.
         let kind = self.active.get(&id).map(Disruption::kind);
-        if !kind.is_some_and(|kind| kind.is_connection() && kind.is_instant()) {
+        let is_skipped = matches!(order, FaultCommand::Skip { .. });
+        if !is_skipped && !kind.is_some_and(|kind| kind.is_connection() && kind.is_instant()) {
             self.changed = world.now();
         }
         match order {

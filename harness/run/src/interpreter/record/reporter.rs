@@ -249,7 +249,9 @@ impl<'a> Reporter<'a> {
         let Failure { class, mut anomaly, missed, samples, other_cause } = failure;
         anomaly.details.insert("time".to_owned(), run.world.now().0.into());
         if let Some((deadline, period)) = missed {
-            let late = Late { other_cause, samples, ..self.late(run.world, deadline, period) };
+            // A final read may have failed long before the reads through other nodes have ended.
+            let until = samples.as_ref().map_or(run.world.now(), |samples| samples.until);
+            let late = Late { other_cause, samples, ..self.late_until(run.world, deadline, period, until) };
             self.observe(run, check, Symptom::Late(late), anomaly);
             return;
         }
@@ -264,7 +266,10 @@ impl<'a> Reporter<'a> {
     /// Describes a deadline that was missed during the last `period` of active time, with the nodes that have
     /// damaged files.
     pub(crate) fn late(&self, world: &dyn World, deadline: DeadlineKind, period: Duration) -> Late {
-        let until = world.now();
+        self.late_until(world, deadline, period, world.now())
+    }
+
+    fn late_until(&self, world: &dyn World, deadline: DeadlineKind, period: Duration, until: Time) -> Late {
         let stalls = self.clock.stalls();
         let from = stalls.to_wall(stalls.to_active(until) - period);
         let damaged = world.diagnostics().map_or_default(Diagnostics::damaged);

@@ -63,6 +63,19 @@ fn skipped_tests_explain_only_a_failed_verify() {
 }
 
 #[test]
+fn a_verify_that_passes_now_and_then_proves_no_failed_recovery() {
+    let mut facts = recovery(&Signal::Verify, SampleResult::Error, |_| {});
+    facts.timeline.series[0]
+        .samples
+        .iter_mut()
+        .step_by(3)
+        .for_each(|sample| sample.result = SampleResult::Ok);
+    assert!(matches!(judge(&facts.timeline), Judgement::Missed(_)));
+    assert!(matches!(facts.outcome(false), Outcome::Inconclusive(Incident::TooFewSamples { .. })));
+    assert!(matches!(failing(&Signal::Verify, |_| {}), Outcome::Missed(_)));
+}
+
+#[test]
 fn missing_work_is_left_to_the_final_reads_unless_the_system_is_stuck_or_starved() {
     let backlog = |change| failing(&Signal::Backlog, change);
     assert!(matches!(backlog(|_| {}), Outcome::MissingWork(None)));
