@@ -38,10 +38,6 @@ pub(crate) fn harmful_flaws() -> Vec<Vec<Flaw>> {
     flaws
 }
 
-/// The flaws that make a program unhealthy without any fault.
-pub(crate) const UNHEALTHY_FLAWS: [Flaw; 3] =
-    [Flaw::AlwaysFailing { one_in: 5 }, Flaw::AlwaysFlapping, Flaw::FailsInBursts];
-
 /// For each flaw with a size, the sizes that can be harmless. Most are just within a limit.
 pub(crate) fn harmless_flaws() -> Vec<Vec<Flaw>> {
     vec![
