@@ -10,15 +10,15 @@ use procfs_core::FromRead;
 use procfs_core::net::UnixNetEntries;
 use rashomon_linux::tree;
 
-/// The files that the processes below this supervisor have open for writing, and the paths of their Unix
-/// sockets. A process that has ended, or cannot be inspected, has none.
+/// The files that the processes below this supervisor have locked or open for writing, and the paths of their
+/// Unix sockets. A process that has ended, or cannot be inspected, has none.
 pub fn written_paths(supervisor: i32) -> BTreeSet<PathBuf> {
     let processes = tree::descendants(supervisor).unwrap_or_default();
     processes.into_iter().flat_map(|pid| written_by(pid).unwrap_or_default()).collect()
 }
 
 fn written_by(pid: i32) -> io::Result<Vec<PathBuf>> {
-    let targets = writable_descriptors(pid)?;
+    let targets = claimed_descriptors(pid)?;
     let sockets = UnixNetEntries::from_file(format!("/proc/{pid}/net/unix")).map_err(io::Error::other)?;
     let current_folder = fs::read_link(format!("/proc/{pid}/cwd"))?;
     let own_sockets = (sockets.0.into_iter())
@@ -27,13 +27,19 @@ fn written_by(pid: i32) -> io::Result<Vec<PathBuf>> {
     Ok(targets.iter().filter(|target| target.is_absolute()).cloned().chain(own_sockets).collect())
 }
 
-/// What the descriptors refer to through which a process can write. The permissions of each link in `/proc`
-/// show how its descriptor was opened.
-fn writable_descriptors(pid: i32) -> io::Result<BTreeSet<PathBuf>> {
+/// What the descriptors refer to through which a process can write, or holds a lock.
+fn claimed_descriptors(pid: i32) -> io::Result<BTreeSet<PathBuf>> {
+    // The command `flock` opens its file only for reading.
+    let is_locked = |link: &fs::DirEntry| {
+        let info = Path::new(&format!("/proc/{pid}/fdinfo")).join(link.file_name());
+        fs::read_to_string(info).is_ok_and(|info| info.lines().any(|line| line.starts_with("lock:")))
+    };
+    // The permissions of each link show how its descriptor was opened.
     let is_writable = |link: &fs::DirEntry| {
         link.metadata().is_ok_and(|metadata| metadata.permissions().mode() & 0o200 != 0)
     };
-    let links = fs::read_dir(format!("/proc/{pid}/fd"))?.flatten().filter(is_writable);
+    let links = fs::read_dir(format!("/proc/{pid}/fd"))?.flatten();
+    let links = links.filter(|link| is_writable(link) || is_locked(link));
     Ok(links.flat_map(|link| fs::read_link(link.path())).collect())
 }
 
@@ -45,17 +51,20 @@ mod tests {
     use super::*;
 
     #[test]
-    fn written_files_and_sockets_count_but_a_file_that_is_only_read_does_not() {
+    fn written_files_locks_and_sockets_count_but_a_file_that_is_only_read_does_not() {
         let temporary = tempfile::tempdir().unwrap();
         let folder = temporary.path().canonicalize().unwrap();
         fs::write(folder.join("input"), "").unwrap();
+        fs::write(folder.join("lock"), "").unwrap();
+        let lock = File::open(folder.join("lock")).unwrap();
+        lock.lock().unwrap();
         let _open = (
             File::open(folder.join("input")).unwrap(),
-            File::create(folder.join("lock")).unwrap(),
+            File::create(folder.join("log")).unwrap(),
             UnixListener::bind(folder.join("socket")).unwrap(),
         );
         let mut paths = written_by(std::process::id().cast_signed()).unwrap();
         paths.retain(|path| path.starts_with(&folder));
-        assert_eq!(paths, [folder.join("lock"), folder.join("socket")]);
+        assert_eq!(paths, ["lock", "log", "socket"].map(|name| folder.join(name)));
     }
 }

@@ -20,7 +20,9 @@ pub fn side_by_side<T, R>(
     let is_over = AtomicBool::new(false);
     std::thread::scope(|scope| {
         for _ in 0..jobs.max(1) {
-            scope.spawn(|| {
+            // With a name like that of a test, a panic here does not count for other tests that use `drive`.
+            let thread = std::thread::Builder::new().name("rashomon::worker".to_owned());
+            let spawned = thread.spawn_scoped(scope, || {
                 while !interrupted.load(Ordering::Relaxed) && !is_over.load(Ordering::Relaxed) {
                     let next = items.lock().expect("taking the next item does not panic").next();
                     let Some(item) = next else { break };
@@ -30,6 +32,7 @@ pub fn side_by_side<T, R>(
                     }
                 }
             });
+            spawned.expect("the machine has room for a thread");
         }
     });
 }

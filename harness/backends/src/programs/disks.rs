@@ -391,17 +391,16 @@ impl Disks {
         let survey = self.run(node, |disk| disk.survey())?;
         let shared = self.shared.disk_of(node.id).map(|_| self.shared.run(|disk| disk.survey()));
         let shared = shared.transpose()?.unwrap_or_default();
-        if let Some(link) = survey.outward_link.or(shared.outward_link) {
-            let link = secrets::redact(&link.to_string_lossy());
-            return Ok(Some(DataOutside::Elsewhere(format!(
-                "the link `{link}` of {} leads outside",
-                node.id
-            ))));
-        }
         let has_written = classes.map_or(survey.has_data, |classes| {
             classes.iter().any(|(class, _)| class.operation.starts_with("write "))
         });
-        Ok((!has_written && !shared.has_data).then_some(DataOutside::NoFiles))
+        if !has_written && !shared.has_data {
+            return Ok(Some(DataOutside::NoFiles));
+        }
+        Ok(survey.outward_link.or(shared.outward_link).map(|link| {
+            let link = secrets::redact(&link.to_string_lossy());
+            DataOutside::Elsewhere(format!("the link `{link}` of {} leads outside", node.id))
+        }))
     }
 
     /// Begins to copy the files of a node that is about to start after a crash.

@@ -122,9 +122,14 @@ pub(crate) fn a_skip_crashes_between_equal_operations_and_a_replay_keeps_it() {
 
 pub(crate) fn the_verdict_names_data_that_no_power_failure_can_lose() {
     for (prepare, data, sign, code) in [
-        ("ln -sfn $PWD {dir}/db", "{dir}/db", Some("the link `db` of n1 leads outside"), 2),
+        ("ln -sfn $PWD {dir}/db", "{dir}/db", Some("n1 wrote to no file in {dir}"), 2),
         ("true", ".", Some("n1 wrote to no file in {dir}"), 2),
-        ("ln -sfn /usr/lib {dir}/lib", "{dir}", Some("the link `lib` of n1 leads outside"), 0),
+        (
+            "ln -sfn /usr/lib {dir}/lib; exec 7>>app.log",
+            "{dir}",
+            Some("the link `lib` of n1 leads outside"),
+            0,
+        ),
         ("ln -sfn {dir} {dir}/db; ln -sf /dev/null {dir}/out", "{dir}/db", None, 0),
     ] {
         let overrides = format!(

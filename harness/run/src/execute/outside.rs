@@ -47,9 +47,11 @@ pub(super) fn untested_data(
             None => {}
         }
     }
-    // A program without any sign of data may have none. But one that writes a file elsewhere was not tested.
-    let has_missed_all = signs.len() + stateless.len() == nodes.len();
-    if has_missed_all && record.writes.executed > 0 && !plan.may_lose_writes() {
+    let has_no_files = !stateless.is_empty()
+        && (world.nodes().to_vec().into_iter())
+            .all(|node| world.data_outside_disk(node) == Some(DataOutside::NoFiles));
+    // A program without any file may keep no data. But one that writes a file elsewhere was not tested.
+    if has_no_files && record.writes.executed > 0 && !plan.may_lose_writes() {
         let incident = nodes.iter().find_map(|&node| {
             let file = paths(world, node, folder).find(|path| path.is_file())?;
             Some(Incident::DataOutside { node, file: file.display().to_string() })
@@ -58,7 +60,7 @@ pub(super) fn untested_data(
     }
     // In a system of several services, it is normal that some write no files and keep their data in another
     // service.
-    if plan.system.names().is_empty() || stateless.len() == world.nodes().len() {
+    if plan.system.names().is_empty() || has_no_files {
         signs.extend(stateless.iter().map(|node| format!("{node} wrote to no file in {{dir}}")));
     } else if !stateless.is_empty() {
         let names: Vec<String> = stateless.iter().map(NodeId::to_string).collect();

@@ -95,6 +95,11 @@ impl Capacity {
         }
     }
 
+    /// Whether the limit is more than one cluster, or may grow to that.
+    pub fn may_have_several(&self) -> bool {
+        self.ceiling > 1
+    }
+
     /// Permanently lowers the limit to `clusters`, but not below one.
     pub fn restrict(&mut self, clusters: usize) {
         self.ceiling = clusters.clamp(1, self.ceiling);

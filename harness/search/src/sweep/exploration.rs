@@ -101,7 +101,7 @@ impl Exploration<'_> {
             }
             let has_room = self.capacity().is_none_or(|mut capacity| {
                 capacity.measure(self.experience.testing());
-                if capacity.limit() > 1
+                if capacity.may_have_several()
                     && let Some(path) = self.experience.fixed_path()
                 {
                     capacity.restrict(1);

@@ -3,6 +3,7 @@
 use std::env;
 use std::ops::{Range, RangeInclusive};
 use std::path::PathBuf;
+use std::thread::{self, Thread};
 
 use rashomon_run::Settings;
 
@@ -30,6 +31,11 @@ pub(super) fn seeds(of_test: &Range<u64>) -> Result<RangeInclusive<u64>, TestErr
     }
 }
 
+/// The name of a thread, if it could be the path of a test function.
+pub(super) fn test_name(thread: &Thread) -> Option<&str> {
+    thread.name().filter(|name| *name != "main" && !name.contains([' ', '-', '/']))
+}
+
 /// The test that is running.
 #[derive(Clone, Debug)]
 pub(super) struct CurrentTest {
@@ -42,8 +48,7 @@ pub(super) struct CurrentTest {
 
 impl CurrentTest {
     pub(super) fn find() -> CurrentTest {
-        let is_test = |name: &&str| *name != "main" && !name.contains([' ', '-', '/']);
-        let name = std::thread::current().name().filter(is_test).map(str::to_owned);
+        let name = test_name(&thread::current()).map(str::to_owned);
         let mut out = target_folder().unwrap_or_else(env::temp_dir).join("rashomon");
         out.extend(name.iter().map(|name| name.replace("::", "-")));
         CurrentTest { name, out }

@@ -39,6 +39,7 @@ mod streaks;
 mod error_share;
 mod backlog;
 mod fresh_reads;
+mod flaky_verify;
 mod outcome;
 mod description;
 

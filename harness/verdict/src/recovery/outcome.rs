@@ -11,7 +11,9 @@
 use rashomon_core::{Map, Time, Value};
 use serde::{Deserialize, Serialize};
 
-use super::{Doubt, Judgement, Outage, Progress, Signal, Timeline, backlog_progress, description, judge};
+use super::{
+    Doubt, Judgement, Outage, Progress, Signal, Timeline, backlog_progress, description, flaky_verify, judge,
+};
 use crate::{Conditions, Guarantees, Incident, Late, Observation, OtherCause, Record, Symptom, starvation};
 
 /// The name of the check in the verdict that says whether the user's own tests have passed.
@@ -133,9 +135,7 @@ impl RecoveryFacts {
                 Outcome::Inconclusive(Incident::TooFewSamples { symptom, errors })
             }
             (None, Signal::Verify) if *is_verify_skipped => Outcome::Inconclusive(Incident::VerifySkipped),
-            // One run of `verify` may send any number of requests, each of which may fail now and then. The
-            // few runs before the first fault cannot show that it failed less often then.
-            (None, Signal::Verify) if outage.results.errors < outage.results.total => {
+            (None, Signal::Verify) if flaky_verify::may_explain(timeline) => {
                 Outcome::Inconclusive(Incident::TooFewSamples { symptom, errors: None })
             }
             (None, signal) => {

@@ -2,10 +2,12 @@
 
 use std::panic;
 use std::sync::{Arc, Mutex, Once, PoisonError, Weak};
-use std::thread::{self, Thread, ThreadId};
+use std::thread::{self, ThreadId};
 
 use rashomon_core::Class;
 use rashomon_verdict::{Failure, Incident, MAX_KEPT, Record};
+
+use crate::testing::environment::test_name;
 
 /// The watches of all tests in this process.
 static WATCHES: Mutex<Vec<Weak<PanicWatch>>> = Mutex::new(Vec::new());
@@ -48,17 +50,12 @@ impl PanicWatch {
     }
 }
 
-/// Whether a thread has a name such as `cluster::survives_a_crash`. A test that panics on its own thread
-/// reports that itself, and may even expect it.
-fn may_be_test(thread: &Thread) -> bool {
-    thread.name().is_some_and(|name| name.chars().all(|one| one.is_alphanumeric() || "_:#".contains(one)))
-}
-
 fn install_hook() {
     let previous = panic::take_hook();
     panic::set_hook(Box::new(move |info| {
         let thread = thread::current();
-        let is_worker = !may_be_test(&thread) && !rashomon_sim::panics::is_catching();
+        // Another test reports a panic on its own thread itself, and may even expect it.
+        let is_worker = test_name(&thread).is_none() && !rashomon_sim::panics::is_catching();
         for watch in WATCHES.lock().unwrap_or_else(PoisonError::into_inner).iter().filter_map(Weak::upgrade) {
             let mut panics = watch.panics.lock().unwrap_or_else(PoisonError::into_inner);
             if (is_worker || watch.thread == thread.id()) && panics.len() < MAX_KEPT {

@@ -63,16 +63,23 @@ fn skipped_tests_explain_only_a_failed_verify() {
 }
 
 #[test]
-fn a_verify_that_passes_now_and_then_proves_no_failed_recovery() {
-    let mut facts = recovery(&Signal::Verify, SampleResult::Error, |_| {});
-    facts.timeline.series[0]
-        .samples
-        .iter_mut()
-        .step_by(3)
-        .for_each(|sample| sample.result = SampleResult::Ok);
-    assert!(matches!(judge(&facts.timeline), Judgement::Missed(_)));
-    assert!(matches!(facts.outcome(false), Outcome::Inconclusive(Incident::TooFewSamples { .. })));
-    assert!(matches!(failing(&Signal::Verify, |_| {}), Outcome::Missed(_)));
+fn a_verify_that_has_passed_must_fail_too_often_in_a_row_for_chance() {
+    let is_missed = |passes: &[usize]| {
+        let mut facts = recovery(&Signal::Verify, SampleResult::Error, |_| {});
+        for &second in passes {
+            facts.timeline.series[0].samples[second].result = SampleResult::Ok;
+        }
+        assert!(matches!(judge(&facts.timeline), Judgement::Missed(_)), "{passes:?}");
+        match facts.outcome(false) {
+            Outcome::Missed(_) => true,
+            Outcome::Inconclusive(Incident::TooFewSamples { .. }) => false,
+            other => panic!("{other:?}"),
+        }
+    };
+    assert!(is_missed(&[]));
+    assert!(is_missed(&[1, 3]));
+    assert!(!is_missed(&[0, 3, 6, 9, 12, 15, 18]));
+    assert!(!is_missed(&[15, 16]));
 }
 
 #[test]
