@@ -203,7 +203,7 @@ pub(super) fn shortcomings(
              --budget or --time-limit",
         )),
         Ended::Failed => problems.push(Problem::new(Cause::Harness, "the harness failed before the end")),
-        Ended::Violation if !checkers.iter().any(|verdict| verdict.valid == Validity::Invalid) => {
+        Ended::Violation if checkers.iter().all(|verdict| verdict.valid == Validity::Valid) => {
             problems.push(Problem::new(Cause::Harness, "a violation that ended the run was not confirmed"));
         }
         Ended::TimeLimit

@@ -9,10 +9,12 @@ use rashomon_checkers::custom::MODEL;
 use rashomon_checkers::registry::{find, is_builtin};
 use rashomon_core::{Anomaly, Cause, Class, Validity, Value, Verdict};
 
-use crate::{Record, Rules, starvation};
+use crate::{Observation, Record, Rules, Symptom, starvation};
 
 /// The final reads report these only after they have waited for the missing key.
 const AWAITED_LOSSES: [&str; 3] = ["lost-write", "lost-record", "lost-element"];
+/// The checkers of locks that end with the process of their node.
+const EPHEMERAL_LOCKS: [&str; 2] = ["ephemeral-mutex", "ephemeral-fenced-mutex"];
 
 /// Whether this checker's anomaly of that name may be undone.
 fn is_provisional(row: &Verdict, anomaly: &str) -> bool {
@@ -42,6 +44,13 @@ pub fn firm_part(mut row: Verdict) -> Verdict {
 
 /// The result of a checker, without the anomalies that the end of this run does not prove.
 pub(crate) fn proven_part(row: Verdict, rules: &Rules, record: &Record) -> Verdict {
+    if may_have_ended_with_node(&row, record) {
+        let reason = format!(
+            "a node exited by itself and so ended its locks, which may explain {}",
+            row.anomalies[0].name
+        );
+        return undecided(&row, Cause::Inconclusive, &reason);
+    }
     if record.lacks_final_reads {
         return firm_part(row);
     }
@@ -63,6 +72,18 @@ pub(crate) fn proven_part(row: Verdict, rules: &Rules, record: &Record) -> Verdi
         return undecided(&row, Cause::Starved, &reason);
     }
     row
+}
+
+/// Whether a checker of locks that end with their node may be wrong, since the history shows only the ends
+/// that faults have caused.
+fn may_have_ended_with_node(row: &Verdict, record: &Record) -> bool {
+    let is_own_exit = |observation: &Observation| {
+        matches!(&observation.symptom, Symptom::Exit(exit)
+            if exit.restarts && exit.has_served && exit.stop_request.is_none())
+    };
+    row.valid == Validity::Invalid
+        && EPHEMERAL_LOCKS.contains(&row.checker.as_str())
+        && record.observations.iter().any(is_own_exit)
 }
 
 /// Makes a result unknown. It keeps the count and one example of each name of anomaly.

@@ -169,8 +169,8 @@ pub(super) const DESCRIPTIONS: &[Description] = &[
             requested before the fault. `stop`, `kill-child`, rolling restarts and upgrades, disk errors \
             and custom faults may end the locks of their targets until they are healed. So may `membership`, \
             for every node. Other faults, such as a pause or a partition, end no lock.\n\n\
-            The history does not show that a program has exited by itself outside of these faults. A lock \
-            that ends in this way is reported. The history must fit into memory.",
+            The history does not show that a program has exited by itself. After an exit under a restart \
+            policy, a run with an anomaly is therefore unknown. The history must fit into memory.",
         operations: "`acquire`, with the `node` that replied; `release`; the events of the nemesis.",
         indeterminate: "as for `linearizable-register`.",
         anomalies: "two-holders, nonlinearizable.",

@@ -89,3 +89,16 @@ fn a_row_without_final_reads_shows_and_counts_only_its_firm_anomalies() {
     assert_eq!(row.summary, "duplicate-element: 8 is twice");
     assert_eq!(row.stats["anomalies"], json!({"duplicate-element": 2}));
 }
+
+#[test]
+fn a_lock_may_end_with_a_node_that_exits_under_its_restart_policy() {
+    let validity = |checker, run: Record| {
+        let row = Verdict::invalid(checker, "", vec![anomaly("two-holders", "")]);
+        let verdict = decide(vec![row], run, PROGRAM, None);
+        verdict.checkers.into_iter().find(|row| row.checker == checker).unwrap().valid
+    };
+    let recycled = || exited(&[], Exit { restarts: true, has_served: true, is_success: true, ..EXIT });
+    assert_eq!(validity("ephemeral-mutex", recycled()), Unknown);
+    assert_eq!(validity("ephemeral-mutex", record(&[], None)), Invalid);
+    assert_eq!(validity("linearizable-mutex", recycled()), Invalid);
+}
