@@ -32,6 +32,7 @@ mod health;
 mod suspicions;
 mod backlog;
 mod absence;
+mod refusals;
 mod trials;
 mod junit;
 mod time;

@@ -49,8 +49,10 @@ pub(crate) enum Workload {
     Set,
     Records,
     Register,
-    /// Only an interceptor can serve these requests.
+    /// Only an interceptor can serve the requests of this workload, and of the next two.
     Queue,
+    Bank,
+    Mutex,
     /// `GET /`, which needs the database. This is the test that a Compose file alone gets.
     HomePage,
     /// Nothing: only the commands of `[tests]` run.

@@ -75,6 +75,16 @@ fn requests(program: &Program) -> Option<(&'static str, &'static [&'static str])
         Workload::Queue => {
             ("queue", &["enqueue = { post = '/{key}/{value}' }", "dequeue = { post = '/{key}', value = '' }"])
         }
+        Workload::Bank => (
+            "bank",
+            &[
+                "transfer = { post = '/{key}/{id}/{from}/{to}/{amount}' }",
+                "read_accounts = { get = '/{key}', accounts = '' }",
+            ],
+        ),
+        Workload::Mutex => {
+            ("mutex", &["acquire = { put = '/{key}/{owner}' }", "release = { delete = '/{key}/{owner}' }"])
+        }
         Workload::HomePage => ("recovery", &["home = { get = '/' }"]),
         Workload::TestsOnly => return None,
     })

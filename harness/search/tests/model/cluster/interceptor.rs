@@ -4,9 +4,9 @@
 
 use std::time::Duration;
 
-use rashomon_core::NodeId;
 use rashomon_core::client::Attempt;
 use rashomon_core::rpc::{Body, ErrorCode, RpcError};
+use rashomon_core::{NodeId, Value};
 
 use super::Cluster;
 
@@ -26,7 +26,7 @@ pub(crate) struct Request<'a> {
 }
 
 /// What a node does instead of executing a request.
-#[derive(Clone, Copy)]
+#[derive(Clone)]
 pub(crate) enum Answer {
     /// An error that leaves the outcome open, like status 500.
     Error(&'static str),
@@ -36,10 +36,14 @@ pub(crate) enum Answer {
     Abort(&'static str),
     /// A definite failure that a healthy node may also send, like status 409.
     Conflict(&'static str),
+    /// A precondition does not hold, as if an account has too little money.
+    Refuse,
     /// A success.
     Acknowledge,
     /// A success with this result.
     Value(i64),
+    /// A success with this list of accounts.
+    Accounts(Value),
     /// A success which says that the key does not exist.
     Missing,
     /// No reply yet.
@@ -67,6 +71,8 @@ impl Cluster {
             Answer::Unavailable(text) => error(ErrorCode::TemporarilyUnavailable, text),
             Answer::Abort(text) => error(ErrorCode::Abort, text),
             Answer::Conflict(text) => error(ErrorCode::TxnConflict, text),
+            Answer::Refuse => error(ErrorCode::PreconditionFailed, "refused"),
+            Answer::Accounts(list) => Attempt::Reply(Body::from_iter([kind, ("accounts".to_owned(), list)])),
             Answer::Acknowledge => Attempt::Reply(Body::from_iter([kind])),
             Answer::Value(value) => {
                 Attempt::Reply(Body::from_iter([kind, ("value".to_owned(), value.into())]))
