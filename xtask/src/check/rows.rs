@@ -49,7 +49,7 @@ const fn row(name: &'static str, kind: &'static str, ops: u64, clients: u64) -> 
 
 const STALE: &[&str] = &["--info", "1%", "--violation", "stale-read"];
 
-pub(super) fn tables() -> [Table; 5] {
+pub(super) fn tables() -> [Table; 4] {
     let table = |title, rows: &[Row]| Table { title, arguments: &["--budget", "10m"], rows: rows.to_vec() };
     [
         table("One object, with monitors", &MONITORED),
@@ -59,7 +59,6 @@ pub(super) fn tables() -> [Table; 5] {
         },
         Table { arguments: &["--budget", "10s"], ..table("One object, with outages", &outages()) },
         table("Transactions of 4 micro-ops on 10 active keys", &TRANSACTIONS),
-        table("Growth", &GROWTH),
     ]
 }
 
@@ -134,13 +133,4 @@ const TRANSACTIONS: [Row; 11] = [
         wanted: &["invalid"],
         ..row("rw-register, one stale read", "rw-register", 1_000_000, 20)
     },
-];
-
-/// Histories of increasing length.
-const GROWTH: [Row; 5] = [
-    row("register", "register", 1000, 10),
-    row("register", "register", 10_000, 10),
-    row("register", "register", 100_000, 10),
-    row("register", "register", 1_000_000, 10),
-    row("register", "register", 10_000_000, 10),
 ];
