@@ -3,7 +3,6 @@
 //! A benchmark measures and prints. It never asserts a time, since that depends on the machine.
 
 mod check;
-mod disks;
 mod evidence;
 mod experiments;
 mod findings;
@@ -14,7 +13,7 @@ mod nemeses;
 mod network;
 mod runs;
 mod speed;
-mod trace;
+mod usage;
 
 use std::path::PathBuf;
 
@@ -37,18 +36,21 @@ enum Command {
     Experiments(experiments::Arguments),
     /// Count the seeded bugs that the search and random faults find in simulated black boxes.
     Nemeses(nemeses::Arguments),
-    /// Measure CPU time, memory and their growth for systems, checkers, formats, clients and commands.
+    /// Measure CPU time, memory and their growth for systems, checkers, formats, clients, commands and the
+    /// Rust API.
     Speed(speed::Arguments),
+    /// Write the file `history`, as an input for `speed`.
+    #[command(hide = true)]
+    Input(speed::input::Arguments),
+    /// One of the calls of the Rust API that `speed` measures.
+    #[command(hide = true, subcommand)]
+    Api(speed::api::Call),
     /// Measure time and memory for checking histories, also of other checkers.
     Check(check::Arguments),
     /// Measure operations a second and the memory of the harness over a long run.
     Memory(memory::Arguments),
     /// Compare the peak memory for a correct program with that for its mutants; needs Python.
     Evidence(evidence::Arguments),
-    /// Compare the throughput of real processes with and without a trace.
-    Trace(trace::Arguments),
-    /// Measure crashes a minute, and the speed of programs on Rashomon's file system and on the real disk.
-    Disks(disks::Arguments),
     /// Kill a running harness at many moments, and look for what is left of it.
     Kills(kills::Arguments),
     /// Measure TCP on the `tun` network, and on a pair of virtual Ethernet devices; as root, with `ip` of
@@ -69,11 +71,11 @@ fn main() -> Result<()> {
         Command::Experiments(arguments) => experiments::run(&arguments),
         Command::Nemeses(arguments) => nemeses::run(&arguments),
         Command::Speed(arguments) => speed::run(&arguments),
+        Command::Input(arguments) => speed::input::write(&arguments),
+        Command::Api(call) => speed::api::call(&call),
         Command::Check(arguments) => check::run(&arguments),
         Command::Memory(arguments) => memory::run(&arguments),
         Command::Evidence(arguments) => evidence::run(&arguments),
-        Command::Trace(arguments) => trace::run(&arguments),
-        Command::Disks(arguments) => disks::run(&arguments),
         Command::Kills(arguments) => kills::run(&arguments),
         Command::Network(arguments) => network::run(&arguments),
         Command::Peer(arguments) => network::peer(&arguments),

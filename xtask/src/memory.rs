@@ -7,6 +7,7 @@ use anyhow::{Context, Result};
 use clap::Args;
 
 use crate::runs;
+use crate::usage::megabytes;
 
 /// The number of measurements until the time limit.
 const ROWS: u32 = 15;
@@ -70,11 +71,4 @@ pub(crate) fn run(arguments: &Arguments) -> Result<()> {
         runs::seconds(begun.elapsed()),
     );
     Ok(())
-}
-
-/// Reads a memory field of `/proc/PID/status`, in megabytes.
-pub(crate) fn megabytes(pid: u32, field: &str) -> Option<f64> {
-    let status = std::fs::read_to_string(format!("/proc/{pid}/status")).ok()?;
-    let rest = status.lines().find_map(|line| line.strip_prefix(field))?;
-    Some(rest.split_whitespace().next()?.parse::<f64>().ok()? / 1024.0)
 }

@@ -6,7 +6,7 @@ use std::process::{Command, Stdio};
 use anyhow::{Context, Result};
 use serde_json::Value;
 
-use super::rival::cpu_time;
+use crate::usage::cpu_time;
 
 /// The time and memory for checking one file, in seconds and bytes.
 pub(super) struct Measurement {
@@ -16,7 +16,7 @@ pub(super) struct Measurement {
     pub(super) reading: f64,
     pub(super) checking: f64,
     pub(super) memory: f64,
-    /// The CPU time of the whole process, in steps of 10 ms.
+    /// The CPU time of the whole process.
     pub(super) processor: f64,
     /// The length of the file.
     pub(super) file: u64,

@@ -6,19 +6,16 @@ mod recorded;
 mod rival;
 mod rows;
 
-use std::fs::File;
-use std::io::BufWriter;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::time::Duration;
 
 use anyhow::{Result, ensure};
 use clap::Args;
-use rashomon_histories::formats::{EventFormat, EventWriter};
 
 use crate::runs;
+use crate::speed::input::write_jsonl;
 use measurement::Measurement;
-pub(crate) use rival::cpu_time;
 use rival::{Limits, Rival};
 use rows::{Row, Table};
 
@@ -130,11 +127,7 @@ impl Bench<'_> {
     fn generate(&self, row: &Row, format: &str) -> Result<PathBuf> {
         let file = self.folder.join(format!("history.{format}"));
         if let Some(outages) = row.outages {
-            let mut writer = EventWriter::new(BufWriter::new(File::create(&file)?), EventFormat::Jsonl)?;
-            for op in outages.history().ops() {
-                writer.write(op)?;
-            }
-            writer.finish()?;
+            write_jsonl(outages.history().ops(), &file)?;
             return Ok(file);
         }
         let status = Command::new(self.binary)

@@ -1,7 +1,6 @@
 //! Runs another checker with limits of time and memory.
 
 use std::io::Read;
-use std::ops::Range;
 use std::os::unix::process::CommandExt;
 use std::path::Path;
 use std::process::{Child, Command, Stdio};
@@ -13,6 +12,7 @@ use rustix::process::{Pid, Signal, kill_process_group};
 use serde_json::Value;
 
 use super::seconds;
+use crate::usage::{children, cpu_time};
 
 /// The interval at which a rival's memory is measured.
 const INTERVAL: Duration = Duration::from_millis(2);
@@ -175,29 +175,14 @@ fn parse(text: &str) -> Option<Outcome> {
     Some(Outcome::Checked { verdict, reading: reading?, checking: checking? })
 }
 
-/// The CPU time of all processes that this one started and that have ended, in seconds.
-pub(crate) fn cpu_time() -> f64 {
-    ticks("self", 2..4)
-}
-
-/// The CPU time of a process and those that it started, in seconds.
+/// The CPU time of a running process and of those that it has started, in seconds.
 fn used(process: u32) -> f64 {
-    ticks(&process.to_string(), 0..4) + children(process).into_iter().map(used).sum::<f64>()
-}
-
-/// The running processes that a process started.
-fn children(process: u32) -> Vec<u32> {
-    let list = std::fs::read_to_string(format!("/proc/{process}/task/{process}/children"));
-    list.unwrap_or_default().split_whitespace().filter_map(|id| id.parse().ok()).collect()
-}
-
-/// Sums CPU times from `/proc/PID/stat`, in seconds. `fields` selects among four: the user and system time of
-/// the process, and those of its ended children.
-fn ticks(process: &str, fields: Range<usize>) -> f64 {
     let stat = std::fs::read_to_string(format!("/proc/{process}/stat")).unwrap_or_default();
-    // They are the fields from 14 on, in hundredths of a second. The second field may contain spaces.
-    let times = stat.rsplit(')').next().unwrap_or_default().split_whitespace().skip(11 + fields.start);
-    times.take(fields.len()).filter_map(|time| time.parse::<f64>().ok()).sum::<f64>() / 100.0
+    // Fields 14 to 17 are the user and system time of the process and of its ended children, in hundredths of
+    // a second. The second field may contain spaces.
+    let times = stat.rsplit(')').next().unwrap_or_default().split_whitespace().skip(11).take(4);
+    let own = times.filter_map(|time| time.parse::<f64>().ok()).sum::<f64>() / 100.0;
+    own + children(process).into_iter().map(used).sum::<f64>()
 }
 
 fn stop(child: &mut Child) -> Result<()> {

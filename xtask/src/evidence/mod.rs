@@ -8,7 +8,7 @@ use std::time::Duration;
 use anyhow::{Context, Result};
 use clap::Args;
 
-use crate::{memory, runs};
+use crate::{runs, usage};
 
 /// Each workload with its mutants: a mistake, and the request that has it.
 const MUTANTS: [(&str, &[&str]); 3] = [
@@ -68,7 +68,7 @@ fn measure(arguments: &Arguments, folder: &Path, workload: &str, program: &str) 
     let mut peak = 0.0;
     while child.try_wait()?.is_none() {
         // A process that has just ended has no memory.
-        peak = memory::megabytes(child.id(), "VmHWM:").unwrap_or(peak);
+        peak = usage::megabytes(child.id(), "VmHWM:").unwrap_or(peak);
         std::thread::sleep(Duration::from_millis(10));
     }
     Ok(peak)

@@ -1,59 +1,76 @@
-//! Measures one command.
+//! Measures a feature with an input of one size.
 
-use std::fs::File;
 use std::path::Path;
-use std::process::{Command, Stdio};
-use std::time::Duration;
+use std::process::Command;
 
-use anyhow::{Context, Result, ensure};
+use anyhow::{Context, Result};
 
-use super::features::Feature;
-use crate::check::cpu_time;
-use crate::memory;
-
-/// The pause between two looks at the memory.
-const POLL: Duration = Duration::from_millis(5);
+use super::feature::{Feature, Peer, Step};
+use super::process::{self, Cost};
+use super::throughput::Throughput;
+use super::{browser, redis};
 
 #[derive(Clone, Copy)]
-pub(super) struct Cost {
-    /// The CPU time of the command and of the processes that it has started, in steps of 10 ms.
-    pub(super) seconds: f64,
-    /// The peak memory of its own process.
-    pub(super) megabytes: f64,
+pub(super) struct Measurement {
+    pub(super) cost: Cost,
+    /// Only for a feature that runs for a fixed time.
+    pub(super) throughput: Option<Throughput>,
 }
 
-/// Prepares the input of a feature in a new folder, and measures its last command.
-pub(super) fn measure(binary: &Path, feature: &Feature) -> Result<Cost> {
+impl Measurement {
+    /// The CPU time, relative to that of `other`. In a fixed time, a faster program does more work and uses
+    /// no less CPU time. So there, the result is that for `scale` times the work of `other`.
+    pub(super) fn relative_to(self, other: Measurement, scale: u64) -> f64 {
+        let ratio = self.cost.seconds / other.cost.seconds;
+        match self.throughput.zip(other.throughput) {
+            Some((own, other)) => ratio * (scale * other.count) as f64 / own.count as f64,
+            None => ratio,
+        }
+    }
+}
+
+/// Prepares the input of a feature in a new folder, and measures its last step.
+pub(super) fn measure(binary: &Path, feature: &Feature) -> Result<Measurement> {
     let folder = tempfile::tempdir()?;
-    std::fs::write(folder.path().join("plan.toml"), format!("version = 1\n{}", feature.plan))?;
     let mut cost = None;
-    for command in &feature.commands {
-        cost = Some(execute(binary, command, folder.path())?);
+    for step in &feature.steps {
+        cost = execute(binary, step, folder.path())?;
     }
-    cost.context("a feature needs a command")
+    let cost = cost.context("a feature must end with a command")?;
+    let read = |counted| Throughput::read(counted, &folder.path().join("runs"), cost.wall);
+    Ok(Measurement { cost, throughput: feature.counted.map(read).transpose()? })
 }
 
-/// Fails unless the command is valid. Otherwise it may have done less work.
-fn execute(binary: &Path, command: &str, folder: &Path) -> Result<Cost> {
-    let log = folder.join("output.log");
-    let (before, output) = (cpu_time(), File::create(&log)?);
-    let mut child = Command::new(binary)
-        .args(command.split_whitespace())
-        .current_dir(folder)
-        .stdin(Stdio::null())
-        .stdout(output.try_clone()?)
-        .stderr(output)
-        .spawn()?;
-    let mut megabytes = 0.0;
-    while child.try_wait()?.is_none() {
-        megabytes = memory::megabytes(child.id(), "VmHWM:").unwrap_or(megabytes);
-        std::thread::sleep(POLL);
-    }
-    let (status, seconds) = (child.wait()?, cpu_time() - before);
-    ensure!(
-        status.success(),
-        "`rashomon {command}` ended with {status}:\n{:.2000}",
-        std::fs::read_to_string(log)?
-    );
-    Ok(Cost { seconds, megabytes })
+/// Measures a peer, and returns the rate of `own` relative to its rate.
+pub(super) fn relative_to_peer(binary: &Path, own: Measurement, peer: &Peer) -> Result<f64> {
+    let own = own.throughput.context("a feature with a peer must count its work")?;
+    let rate = match peer {
+        Peer::Feature(peer) => {
+            measure(binary, peer)?.throughput.context("a peer must count its work")?.per_second()
+        }
+        Peer::RedisBenchmark => redis::benchmark(own.count)?,
+    };
+    Ok(own.per_second() / rate)
+}
+
+/// Returns the cost of a step that starts a process.
+fn execute(binary: &Path, step: &Step, folder: &Path) -> Result<Option<Cost>> {
+    let run = |program: &Path, arguments: &str, exit| {
+        process::run(
+            Command::new(program).args(arguments.split_whitespace()),
+            folder,
+            exit,
+            process::own_peak,
+        )
+    };
+    Ok(match step {
+        Step::File { name, text } => {
+            std::fs::write(folder.join(name), text)?;
+            None
+        }
+        Step::Rashomon { arguments, exit } => Some(run(binary, arguments, *exit)?),
+        // Unlike its path, this link survives a new build of the program.
+        Step::Xtask(arguments) => Some(run("/proc/self/exe".as_ref(), arguments, 0)?),
+        Step::Browser(page) => Some(browser::open(page, folder)?),
+    })
 }

@@ -1,6 +1,16 @@
 //! Times the features of a binary, on a usual input and on one that is ten times as large.
 
+mod feature;
+mod catalogue;
 mod features;
+
+pub(crate) mod api;
+pub(crate) mod input;
+
+mod process;
+mod browser;
+mod redis;
+mod throughput;
 mod measurement;
 
 use std::path::{Path, PathBuf};
@@ -10,11 +20,16 @@ use anyhow::{Result, ensure};
 use clap::Args;
 
 use crate::runs;
-use features::{Catalogue, Feature};
-use measurement::{Cost, measure};
+use catalogue::Catalogue;
+use feature::{Feature, Size};
+use measurement::{Measurement, measure, relative_to_peer};
 
 /// The large input is this many times the usual one.
 const SCALE: u64 = 10;
+
+/// The heads of the columns after the name of the feature.
+const COLUMNS: [&str; 8] =
+    ["CPU time", "memory", "large: CPU time", "large: memory", "growth", "rate", "peer", "against"];
 
 #[derive(Debug, Args)]
 pub(crate) struct Arguments {
@@ -42,23 +57,27 @@ pub(crate) fn run(arguments: &Arguments) -> Result<()> {
     let is_wanted = |(feature, _): &(Feature, Feature)| {
         arguments.only.is_empty() || arguments.only.iter().any(|text| feature.name.contains(text))
     };
-    let pairs = catalogue.features(seed, 1).into_iter().zip(catalogue.features(seed, SCALE));
-    let pairs: Vec<(Feature, Feature)> = pairs.filter(is_wanted).collect();
+    let [usual, large] = [1, SCALE].map(|scale| features::all(&catalogue, Size { seed, scale }));
+    let pairs: Vec<(Feature, Feature)> = usual.into_iter().zip(large).filter(is_wanted).collect();
     ensure!(!pairs.is_empty(), "no feature has such a name");
 
-    println!("{}, seed {seed}\n", runs::machine());
-    println!("| feature | CPU time | memory | at {SCALE} times the size | memory | growth | against |");
-    println!("|---|---|---|---|---|---|---|");
+    println!("{}, seed {seed}", runs::machine());
+    if pairs.iter().any(|(feature, _)| !feature.uses_binary()) {
+        println!("The rows `api` measure the library in {}.", std::env::current_exe()?.display());
+    }
+    println!("\n| feature | {} |\n|---|{}", COLUMNS.join(" | "), "---|".repeat(COLUMNS.len()));
+    let empty_cells = " |".repeat(COLUMNS.len() - 1);
     let mut failures = Vec::new();
     for (usual, large) in &pairs {
         if let Some(reason) = &usual.skipped {
-            println!("| {} | SKIPPED: {reason} | | | | | |", usual.name);
+            // A reason may quote a pipe of the shell, which would end the cell.
+            println!("| {} | SKIPPED: {} |{empty_cells}", usual.name, reason.replace('|', "\\|"));
             continue;
         }
         match cells(&binary, other.as_deref(), usual, large) {
             Ok(cells) => println!("| {} | {cells} |", usual.name),
             Err(error) => {
-                println!("| {} | FAILED | | | | | |", usual.name);
+                println!("| {} | FAILED |{empty_cells}", usual.name);
                 failures.push(format!("{}: {error:#}", usual.name));
             }
         }
@@ -67,15 +86,20 @@ pub(crate) fn run(arguments: &Arguments) -> Result<()> {
     Ok(())
 }
 
-/// The cells of a feature's row. The last is the CPU time on the large input, relative to the `other` binary.
+/// The cells of a feature's row. The last three are those of the large input.
 fn cells(binary: &Path, other: Option<&Path>, usual: &Feature, large: &Feature) -> Result<String> {
-    let (usual_cost, large_cost) = (measure(binary, usual)?, measure(binary, large)?);
-    let against = match other.map(|other| measure(other, large)) {
-        Some(Ok(cost)) => format!("{:.2}", large_cost.seconds / cost.seconds),
+    let (on_usual, on_large) = (measure(binary, usual)?, measure(binary, large)?);
+    let rate = on_large.throughput.map_or_default(|throughput| throughput.to_string());
+    let peer = match &large.peer {
+        Some(peer) => format!("{:.2} of {}", relative_to_peer(binary, on_large, peer)?, peer.name()),
+        None => String::new(),
+    };
+    let against = match other.filter(|_| large.uses_binary()).map(|other| measure(other, large)) {
+        Some(Ok(of_other)) => format!("{:.2}", on_large.relative_to(of_other, 1)),
         Some(Err(_)) => "it fails".to_owned(),
         None => String::new(),
     };
-    let show = |Cost { seconds, megabytes }| format!("{seconds:.2} s | {megabytes:.0} MB");
-    let growth = large_cost.seconds / usual_cost.seconds;
-    Ok(format!("{} | {} | {growth:.1} | {against}", show(usual_cost), show(large_cost)))
+    let show = |Measurement { cost, .. }| format!("{:.3} s | {:.0} MB", cost.seconds, cost.megabytes);
+    let growth = on_large.relative_to(on_usual, SCALE);
+    Ok(format!("{} | {} | {growth:.1} | {rate} | {peer} | {against}", show(on_usual), show(on_large)))
 }
