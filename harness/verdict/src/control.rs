@@ -11,10 +11,11 @@ use crate::{CONTROL_RUN, DeadlineKind, Late, Symptom};
 pub(crate) enum Settled {
     /// It is correct behaviour, by this rule.
     Allowed(ToleranceRule),
+    /// It also happens without the stalls or the mix. So it reads like a violation that was never in doubt.
+    Confirmed,
     Violation {
-        /// A sentence about the suspected fault. Stalls get none, so that a violation reads the same on a
-        /// busy machine.
-        finding: Option<String>,
+        /// A sentence about the suspected fault.
+        finding: String,
         /// That fault, if the system fails only with it.
         needed: Option<FaultKind>,
     },
@@ -41,13 +42,11 @@ pub(crate) fn settle(
     let had_faults = control_run.coverage.iter().any(|fault| fault.injected > 0);
     let violation = |finding, needed| Some(Settled::Violation { finding, needed });
     match (used.tolerance, used.fault) {
-        (ToleranceRule::LateExit, _) if fails_again && !had_faults => violation(
-            Some("It also exits without a fault, so its restart policy does not cover it".into()),
-            None,
-        ),
-        (_, fault) if fails_again => {
-            violation(fault.map(|fault| format!("It also fails without `{fault}`")), None)
+        (ToleranceRule::LateExit, _) if fails_again && !had_faults => {
+            violation("It also exits without a fault, so its restart policy does not cover it".into(), None)
         }
+        (_, Some(fault)) if fails_again => violation(format!("It also fails without `{fault}`"), None),
+        (_, None) if fails_again => Some(Settled::Confirmed),
         // Only the exits matter here, so that short run need not have tested much else.
         (ToleranceRule::LateExit, _) if passes || control_run.is_vacuous() => {
             Some(Settled::Allowed(ToleranceRule::RestartPolicy))
@@ -57,9 +56,7 @@ pub(crate) fn settle(
         // Refusing to serve from a damaged file is correct, so that case stays unknown.
         (tolerance, Some(fault)) if passes && (hangs || tolerance != ToleranceRule::DamagedFile) => {
             violation(
-                Some(format!(
-                    "The system does not recover from `{fault}`: a control run passes without that fault"
-                )),
+                format!("The system does not recover from `{fault}`: a control run passes without that fault"),
                 Some(fault),
             )
         }

@@ -155,8 +155,9 @@ fn weigh(
         }
         match control_run.and_then(|control_run| control::settle(&used, &symptom, &anomaly, control_run)) {
             Some(Settled::Allowed(tolerance)) => return Some(ToleratedFailure { tolerance, ..used }),
+            Some(Settled::Confirmed) => explain_violation(&symptom, &mut anomaly),
             Some(Settled::Violation { finding, needed }) => {
-                anomaly.because.extend(finding.map(|finding| format!(". {finding}")));
+                anomaly.because = format!("{}. {finding}", anomaly.because);
                 anomaly.details.extend(needed.map(|fault| ("needs_fault".to_owned(), fault.name().into())));
             }
             None => {

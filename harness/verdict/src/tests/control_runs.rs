@@ -35,6 +35,14 @@ fn a_control_run_confirms_a_failure_if_it_fails_too_or_passes_without_the_fault(
 }
 
 #[test]
+fn a_confirmed_exit_reads_the_same_on_a_busy_machine() {
+    let exit = Exit { restarts: true, ..EXIT };
+    let calm = verdict(exited(&[], exit.clone()), None);
+    let busy = verdict(stalled(stall(2, 4, 100), exited(&[], exit)), Some(&calm));
+    assert_eq!(busy.checkers[1].anomalies[0].because, calm.checkers[1].anomalies[0].because);
+}
+
+#[test]
 fn a_known_crash_of_the_control_run_confirms_no_other_exit() {
     for (because, is_confirmed) in [("it failed", true), ("its log is corrupt", false)] {
         let mut control = record(&[Kill], Some(Symptom::Exit(EXIT)));
