@@ -7,7 +7,7 @@
 
 use std::borrow::Borrow;
 use std::fmt;
-use std::ops::{Index, Range};
+use std::ops::{Index, Range, RangeBounds};
 
 use rashomon_core::{Context, Protocol};
 use rpds::{RedBlackTreeMapSync, VectorSync};
@@ -132,6 +132,14 @@ impl<K: Ord + Clone, V: Clone> SharedMap<K, V> {
     /// The entries, in the order of their keys.
     pub fn iter(&self) -> impl DoubleEndedIterator<Item = (&K, &V)> {
         self.0.iter()
+    }
+
+    /// The entries whose keys lie in a range, in their order.
+    pub fn range<Q: Ord + ?Sized>(&self, keys: impl RangeBounds<Q>) -> impl Iterator<Item = (&K, &V)>
+    where
+        K: Borrow<Q>,
+    {
+        self.0.range(keys)
     }
 
     /// Sets the value of a key.

@@ -162,10 +162,14 @@ fn silent_members_do_not_make_a_replica_move_its_set() {
     ring.request(owner, &format!(r#"{{"type":"add","key":"{}","element":7}}"#, key_of(owner, 5)));
     ring.deliver_all();
     ring.rounds(1, &[owner], |_, _, _| true);
+    let passes = |from: u16, to: u16, message: &Message| {
+        assert!(!matches!(message, Message::Store { .. }), "n{from} sends its set to n{to}");
+        [from, to].iter().all(|node| [replica, before].contains(node))
+    };
     ring.quietly_fire(replica, Timer::Stabilize);
     for _ in [first, second] {
         let unanswered = RefCell::new(Vec::new());
-        ring.deliver_among(&[replica, before]);
+        ring.deliver(passes);
         ring.drop_messages(|_, _, message| {
             if let Message::Find { lookup, .. } = message {
                 unanswered.borrow_mut().push(*lookup);
@@ -176,9 +180,7 @@ fn silent_members_do_not_make_a_replica_move_its_set() {
             ring.quietly_fire(replica, Timer::Lookup(lookup));
         }
     }
-    ring.deliver_among(&[replica, before]);
-    let state = ring.state(replica).to_string();
-    assert!(state.contains("size 1, replica"), "{state}");
+    ring.deliver(passes);
 }
 
 #[test]
@@ -251,7 +253,29 @@ fn hops_of_lookups() {
     assert_snapshot!(table);
 }
 
-/// After a restart, a node does not know whether the receiver of a set has transferred it back.
+/// A node moves only what a receiver lacks, however many keys there are.
+#[test]
+fn a_restart_sends_no_set_again() {
+    let circle = circle(4);
+    let mut ring = Scenario::ring(4, &[]);
+    for key in 0..40 {
+        ring.request(1, &format!(r#"{{"type":"add","key":"k{key}","element":7}}"#));
+        ring.deliver_all();
+    }
+    ring.rounds(8, &circle, |_, _, _| true);
+    ring.restart(circle[0]);
+    let asked = RefCell::new(0);
+    ring.rounds(8, &circle, |_, _, message| {
+        if let Message::Store { page, .. } = message {
+            assert_eq!(page.sets, []);
+            *asked.borrow_mut() += 1;
+        }
+        true
+    });
+    assert!(asked.take() > 0, "the node asks what the others have");
+}
+
+/// After a restart, a node does not know whether the receiver of a set has left since.
 #[test]
 fn a_confirmation_from_before_a_restart_does_not_end_a_transfer() {
     let circle = circle(4);

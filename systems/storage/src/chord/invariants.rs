@@ -10,9 +10,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use rashomon_core::{Invariant, NodeId, Time};
-use rashomon_kit::remember;
 
-use super::protocol::Probe;
+use super::protocol::{HandoverId, Probe, Receipt};
 use super::ring::{Pointers, Position, is_between};
 use super::store::MAX_ELEMENTS;
 
@@ -246,56 +245,60 @@ fn complete_list_at_join() -> Invariant<Probe> {
 /// are not sent to it again.
 fn durable_sets() -> Invariant<Probe> {
     // The largest size that is known of each copy, and since when.
-    let mut sizes: BTreeMap<(NodeId, String), (usize, Time)> = BTreeMap::new();
+    let mut sizes: BTreeMap<(NodeId, NodeId), (usize, Time)> = BTreeMap::new();
     Invariant::new(
         "durable-sets",
         "a node has elements on disk before it confirms them, and never loses them",
         move |at, node, probe| {
-            let (holder, key, size) = match probe {
-                Probe::Grown { key, after, .. } => (node, key, *after),
-                Probe::Confirmed { by, key, count, .. } => (*by, key, *count),
+            let (holder, segment, size) = match *probe {
+                Probe::Grown { segment, after, .. } => (node, segment, after),
+                Probe::Confirmed { by, receipt } => (by, receipt.segment, receipt.size),
                 _ => return Ok(()),
             };
-            let entry = remember(&mut sizes, (holder, key.clone()), || (0, at));
+            let entry = sizes.entry((holder, segment)).or_insert((0, at));
             let (known, since) = *entry;
             if size > known {
                 *entry = (size, at);
             }
             match probe {
-                Probe::Grown { before, .. } if *before < known && since < at => {
-                    Err(format!("{node} had claimed {known} elements of key {key}, with {before} on disk"))
-                }
+                Probe::Grown { before, .. } if *before < known && since < at => Err(format!(
+                    "{node} had claimed {known} elements of the keys up to {segment}, with {before} on disk"
+                )),
                 _ => Ok(()),
             }
         },
     )
 }
 
-/// Checks that a node gives up the responsibility for a set only when another node confirms its transfer.
-/// Otherwise two nodes may each rely on the other one. Lost probes do no harm: a node restarts responsible
-/// for all its sets.
+/// Checks that a node finishes leaving only when members have confirmed its copies since it left the ring.
+/// Otherwise two nodes may each rely on the other one. Lost probes do no harm: a node that restarts begins its
+/// handover again.
 fn stays_responsible() -> Invariant<Probe> {
-    // For each copy: whether its node is responsible, and the transfer that it has begun since it last took
-    // over.
-    let mut copies: BTreeMap<(NodeId, String), (bool, Option<u32>)> = BTreeMap::new();
+    /// The latest handover of a node, with the segments and versions that were confirmed in it.
+    type Handover = (Option<HandoverId>, BTreeSet<(NodeId, usize)>);
+    let mut handovers: BTreeMap<NodeId, Handover> = BTreeMap::new();
     Invariant::new(
         "stays-responsible",
-        "a node is responsible for a set until another one confirms a transfer that began after it took over",
+        "a node has left only when members have confirmed its sets since it began to leave",
         move |_, node, probe| {
-            let (key, takes_over, confirmed, is_pending) = match probe {
-                Probe::Offered { key, transfer } => {
-                    copies.entry((node, key.clone())).or_default().1 = Some(*transfer);
-                    return Ok(());
+            let (current, confirmed) = handovers.entry(node).or_default();
+            match probe {
+                Probe::Handover { id } => (*current, *confirmed) = (Some(*id), BTreeSet::new()),
+                Probe::Confirmed { receipt: Receipt { segment, version, handover, .. }, .. }
+                    if handover.is_some() && handover == current =>
+                {
+                    confirmed.insert((*segment, *version));
                 }
-                Probe::Received { key, is_transfer, is_pending } => (key, *is_transfer, None, *is_pending),
-                Probe::Confirmed { key, transfer, is_pending, .. } => (key, false, *transfer, *is_pending),
-                _ => return Ok(()),
-            };
-            let copy = copies.entry((node, key.clone())).or_default();
-            let (was_responsible, offered) = if takes_over { (true, None) } else { *copy };
-            *copy = (is_pending, offered);
-            if was_responsible && !is_pending && (confirmed.is_none() || confirmed != offered) {
-                return Err(format!("{node} has given up key {key}, and no other node has taken it over"));
+                Probe::Left { versions } => {
+                    let is_missing =
+                        |(segment, version): &(&NodeId, &usize)| !confirmed.contains(&(**segment, **version));
+                    if let Some((segment, _)) = versions.iter().find(is_missing) {
+                        return Err(format!(
+                            "{node} has left, and no member has taken over its keys up to {segment}"
+                        ));
+                    }
+                }
+                _ => {}
             }
             Ok(())
         },
@@ -313,8 +316,8 @@ fn members_take_sets() -> Invariant<Probe> {
             match probe {
                 Probe::Outside => drop(outside.insert(node)),
                 Probe::Pointers { .. } => drop(outside.remove(&node)),
-                Probe::Received { key, .. } | Probe::Grown { key, .. } if outside.contains(&node) => {
-                    return Err(format!("{node} has taken key {key}, and is not in the ring"));
+                Probe::Received { segment } | Probe::Grown { segment, .. } if outside.contains(&node) => {
+                    return Err(format!("{node} has taken keys up to {segment}, and is not in the ring"));
                 }
                 _ => {}
             }
@@ -348,19 +351,19 @@ fn becomes_ideal() -> Invariant<Probe> {
 fn keys_in_place() -> Invariant<Probe> {
     Invariant::once_recovered(
         "keys-in-place",
-        "once the faults are over, the owner of a key and its successors have all of it, and the owner alone is responsible",
+        "once the faults are over, the owner of a key and its successors have all of it, and no transfer is open",
         |status| {
             for (node, probe) in status {
                 let Probe::Status { sizes, pending, length, .. } = probe else { continue };
+                if let Some(segment) = pending.first() {
+                    return Err(format!(
+                        "{node} has not transferred the keys up to {segment} to their owner"
+                    ));
+                }
                 for (key, size) in sizes {
+                    let position = Position::of_key(key);
                     let mut holders: Vec<NodeId> = status.keys().copied().collect();
-                    holders.sort_by_key(|holder| Position::of_key(key).distance_to(Position::of(*holder)));
-                    if holders[0] != *node && pending.contains(key) {
-                        return Err(format!("{node} has not transferred key {key} to {}", holders[0]));
-                    }
-                    if holders[0] == *node && !pending.contains(key) {
-                        return Err(format!("{node} owns key {key}, and would not transfer it"));
-                    }
+                    holders.sort_by_cached_key(|holder| position.distance_to(Position::of(*holder)));
                     for holder in holders.iter().take(length + 1) {
                         if matches!(status[holder], Probe::Status { sizes, .. } if sizes.get(key) < Some(size))
                         {
@@ -421,6 +424,9 @@ mod tests {
     use rashomon_kit::testing::{not_recovered, violated};
 
     use super::*;
+    use crate::chord::CopyId;
+
+    const SEGMENT: NodeId = NodeId(1);
 
     /// Each node reports its pointers, then all check them twice. Nodes are given by their places on the
     /// circle.
@@ -545,7 +551,7 @@ mod tests {
             pointers: Pointers::default(),
             length: 2,
             sizes: [("x".to_owned(), size)].into(),
-            pending: is_pending.then(|| "x".to_owned()).into_iter().collect(),
+            pending: is_pending.then_some(SEGMENT).into_iter().collect(),
             waiting: 0,
         };
         let is_first = Position::of_key("x").is_between(Position::of(NodeId(2)), Position::of(NodeId(1)));
@@ -553,38 +559,42 @@ mod tests {
             let status = if is_first { [owner, replica] } else { [replica, owner] };
             not_recovered(vec![keys_in_place()], &status)
         };
-        assert_eq!(check(status(3, true), status(3, false)), [""; 0]);
-        assert_eq!(check(status(3, false), status(3, false)), ["keys-in-place"], "no one is responsible");
-        assert_eq!(check(status(3, true), status(2, false)), ["keys-in-place"]);
-        assert_eq!(check(status(3, true), status(3, true)), ["keys-in-place"], "only one is the owner");
+        assert_eq!(check(status(3, false), status(3, false)), [""; 0]);
+        assert_eq!(check(status(3, false), status(2, false)), ["keys-in-place"]);
+        assert_eq!(check(status(3, false), status(3, true)), ["keys-in-place"]);
     }
 
-    fn confirmed(transfer: Option<u32>) -> Probe {
-        Probe::Confirmed { by: NodeId(2), key: "x".to_owned(), count: 3, transfer, is_pending: false }
+    /// The node n2 confirms version 3, and has as many elements.
+    fn confirmed(handover: Option<HandoverId>) -> Probe {
+        let receipt = Receipt { segment: SEGMENT, copy: CopyId(9), version: 3, size: 3, handover };
+        Probe::Confirmed { by: NodeId(2), receipt }
     }
 
     #[test]
     fn elements_are_confirmed_too_early_or_lost() {
-        let grown = |at| (at, 2, Probe::Grown { key: "x".to_owned(), before: 2, after: 3 });
+        let grown = |at| (at, 2, Probe::Grown { segment: SEGMENT, before: 2, after: 3 });
         assert_eq!(violated(all(), &[(2, 1, confirmed(None)), grown(1)]), [""; 0]);
         assert_eq!(violated(all(), &[(2, 1, confirmed(None)), grown(3)]), ["durable-sets"]);
         assert_eq!(violated(all(), &[grown(1), grown(3)]), ["durable-sets"]);
     }
 
     #[test]
-    fn only_a_later_transfer_ends_a_responsibility() {
-        let taken = || Probe::Received { key: "x".to_owned(), is_transfer: true, is_pending: true };
-        let copy = Probe::Received { key: "x".to_owned(), is_transfer: false, is_pending: false };
-        let offered = || Probe::Offered { key: "x".to_owned(), transfer: 7 };
-        let check = |probes: [Probe; 3]| violated(all(), &probes.map(|probe| (1, 1, probe)));
-        assert_eq!(check([taken(), offered(), confirmed(Some(7))]), [""; 0]);
-        assert_eq!(check([offered(), taken(), confirmed(Some(7))]), ["stays-responsible"]);
-        assert_eq!(check([taken(), offered(), copy]), ["stays-responsible"]);
+    fn only_a_confirmation_of_the_latest_handover_ends_a_responsibility() {
+        let (earlier, latest) = (HandoverId(6), HandoverId(7));
+        let leave = |handover, version| {
+            let left = Probe::Left { versions: [(SEGMENT, version)].into() };
+            let probes = [Probe::Handover { id: latest }, confirmed(handover), left];
+            violated(all(), &probes.map(|probe| (1, 1, probe)))
+        };
+        assert_eq!(leave(Some(latest), 3), [""; 0]);
+        assert_eq!(leave(Some(latest), 4), ["stays-responsible"]);
+        assert_eq!(leave(Some(earlier), 3), ["stays-responsible"]);
+        assert_eq!(leave(None, 3), ["stays-responsible"]);
     }
 
     #[test]
     fn a_node_takes_a_set_after_it_has_left() {
-        let taken = || Probe::Received { key: "x".to_owned(), is_transfer: true, is_pending: true };
+        let taken = || Probe::Received { segment: SEGMENT };
         let joined = || Probe::Pointers { predecessor: None, successors: Vec::new() };
         let check = |probes: [Probe; 3]| violated(all(), &probes.map(|probe| (1, 1, probe)));
         assert_eq!(check([Probe::Outside, joined(), taken()]), [""; 0]);

@@ -49,10 +49,8 @@ pub(super) enum Purpose {
     Myself,
     /// The node sets one of its fingers.
     Finger(u32),
-    /// The node has a key that may belong to another one.
-    Transfer(String),
-    /// The node is a replica, and checks that the node responsible for its copy still owns the key.
-    Check,
+    /// The node has a copy of a segment that may belong to another one.
+    Transfer,
 }
 
 /// What a member knows about a position.
@@ -194,15 +192,13 @@ impl ChordNode {
             Purpose::Myself if self.is_joining && !is_complete => {}
             // A member whose successors were all skipped names itself. They may only be waiting for their
             // disks, so no set moves until stabilization has dropped them.
-            Purpose::Transfer(_) | Purpose::Check if owner == from && !is_complete => {}
+            Purpose::Transfer if owner == from && !is_complete => {}
             Purpose::Myself => self.on_my_place(start, from, successors, cx),
             Purpose::Finger(index) => drop(self.fingers.insert(index, owner)),
-            Purpose::Transfer(key) => {
-                self.transfer_contact = Some(start);
-                self.transfer(&key, successors, cx);
+            Purpose::Transfer => {
+                self.replication.contact = Some(start);
+                self.transfer(position, successors, cx);
             }
-            Purpose::Check if self.ring.is_some() => self.check_keepers(position, owner),
-            Purpose::Check => {}
         }
         self.end(id, cx);
     }

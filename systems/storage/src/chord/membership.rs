@@ -6,7 +6,7 @@ use tracing::info;
 
 use super::bugs::ORIGINAL_JOIN;
 use super::node::{ChordNode, Cx};
-use super::protocol::Reply;
+use super::protocol::{Probe, Reply};
 use super::ring::Pointers;
 
 impl ChordNode {
@@ -72,6 +72,8 @@ impl ChordNode {
             && let Some(ticket) = self.membership.take()
         {
             info!("left the ring");
+            let versions = self.segments.iter().map(|(segment, copy)| (*segment, copy.version)).collect();
+            cx.probe(Probe::Left { versions });
             cx.reply(ticket, Reply::MembershipOk);
         }
     }

@@ -37,7 +37,8 @@
 //!
 //! **Keys.** Each key has a set that only grows. The owner stores it, and its successors are replicas. When
 //! the ring changes, a node that has elements for another owner transfers them. So does a replica whose owner
-//! has died. `store.rs`
+//! has died. The receiver remembers how much it has of each other copy, and gets only the sets that have
+//! changed since. `replication.rs`
 //!
 //! # What must hold
 //!
@@ -50,7 +51,7 @@
 //! | `base-of-principals`    | in a quiet ring, at least r + 1 members are skipped by no list                           |
 //! | `complete-list-at-join` | a node that joins a quiet ring has r successors at once                                  |
 //! | `durable-sets`          | a node has elements on disk before it confirms them, and never loses them                |
-//! | `stays-responsible`     | a node is responsible for a set until another one confirms a later transfer              |
+//! | `stays-responsible`     | a node has left only when members have confirmed its sets since it began to leave        |
 //! | `members-take-sets`     | only a member takes elements, as their owner or as a replica                             |
 //! | `bounded-sets`          | an owner adds nothing to a full set                                                      |
 //! | `becomes-ideal`         | once the faults are over, each member has the right predecessor and r successors         |
@@ -72,7 +73,7 @@
 //! # Disk
 //!
 //! A node persists its pointers before it sends them to others, and continues with them after a restart. It
-//! persists elements before it acknowledges them, or takes over the responsibility for them.
+//! persists elements before it acknowledges them to a client, or confirms them to another node.
 //!
 //! # What is left out
 //!
@@ -122,6 +123,8 @@ mod lookup;
 mod stabilize;
 
 mod membership;
+mod replication;
+mod segment;
 mod store;
 
 mod node;
@@ -135,6 +138,10 @@ mod system;
 #[cfg(test)]
 mod golden;
 
-pub use protocol::{Ask, ChordProtocol, Elements, LookupId, Message, Probe, Record, Reply, Request, Timer};
+pub use protocol::{
+    Ask, ChordProtocol, CopyId, Elements, HandoverId, LookupId, Message, Page, Probe, Receipt, Record, Reply,
+    Request, Timer,
+};
 pub use ring::{Pointers, Position};
+pub use segment::Segment;
 pub use system::Chord;

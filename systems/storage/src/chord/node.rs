@@ -5,14 +5,15 @@ use std::time::Duration;
 
 use rashomon_core::rpc::RpcError;
 use rashomon_core::{Context, Node, NodeId, Ticket};
-use rashomon_kit::{brief, few};
+use rashomon_kit::{brief, few, snapshot_after_replay};
 use serde_json::{Value, json};
 use tracing::info;
 
 use super::lookup::Lookup;
 use super::protocol::{ChordProtocol, LookupId, Message, Probe, Record, Request, Timer};
+use super::replication::{Handover, Replication};
 use super::ring::{Pointers, Position};
-use super::store::Set;
+use super::segment::Segment;
 use crate::recent::Recent;
 
 pub(super) type Cx<'a> = Context<'a, ChordProtocol>;
@@ -26,6 +27,8 @@ pub(super) struct Config {
     pub(super) me: NodeId,
     /// Every node, whether it is in the ring or not. All of them form the first ring.
     pub(super) nodes: Vec<NodeId>,
+    /// These nodes in the order of the circle, each with its position.
+    pub(super) circle: Vec<(Position, NodeId)>,
     /// r, the length of a complete successor list.
     pub(super) successors: usize,
     pub(super) stabilize: Duration,
@@ -58,16 +61,9 @@ pub(super) struct ChordNode {
     pub(super) fingers: BTreeMap<u32, NodeId>,
     pub(super) next_finger: u32,
     pub(super) lookups: BTreeMap<LookupId, Lookup>,
-    pub(super) sets: BTreeMap<String, Set>,
-    /// The last key for which it looked for the owner.
-    pub(super) last_transfer: String,
-    /// The member through which the last transfer found an owner. A node that has left the ring asks this
-    /// member again, since most other nodes may have left too.
-    pub(super) transfer_contact: Option<NodeId>,
-    /// How many sets of the last transfer their owner has not confirmed.
-    pub(super) unconfirmed: usize,
-    /// The position up to which it has checked the owners of its copies.
-    pub(super) last_checked: Position,
+    /// Its copies, by the node at the end of their segment.
+    pub(super) segments: BTreeMap<NodeId, Segment>,
+    pub(super) replication: Replication,
     /// The number of records since the last checkpoint.
     logged: usize,
     recent: Recent<String>,
@@ -77,18 +73,21 @@ impl ChordNode {
     /// Rebuilds a node from the records of its log.
     pub(super) fn boot(config: Config, records: Vec<Record>) -> ChordNode {
         let mut ring = Some(Pointers::ideal(config.me, &config.nodes, config.successors));
-        let (mut sets, logged) = (BTreeMap::<String, Set>::new(), records.len());
+        let (mut segments, logged) = (BTreeMap::new(), records.len());
         let mut recent = Recent::new();
         for record in records {
             match record {
                 Record::Ring(pointers) => ring = pointers,
-                Record::Elements { key, elements } => {
-                    recent.touch(&key);
-                    if let Some(set) = sets.get_mut(&key) {
-                        set.elements.extend(&elements);
-                    } else {
-                        sets.insert(key.clone(), Set::new(&key, elements));
+                Record::Elements { segment, copy, sets, received } => {
+                    let copy = segments.entry(segment).or_insert_with(|| Segment::new(copy));
+                    for (key, elements) in &sets {
+                        recent.touch(key);
+                        copy.add(key, elements);
                     }
+                    copy.received.extend(received);
+                }
+                Record::Snapshot { ring: pointers, segments: copies } => {
+                    (ring, segments) = (pointers, copies);
                 }
             }
         }
@@ -104,11 +103,8 @@ impl ChordNode {
             fingers: BTreeMap::new(),
             next_finger: 0,
             lookups: BTreeMap::new(),
-            sets,
-            last_transfer: String::new(),
-            transfer_contact: None,
-            unconfirmed: 0,
-            last_checked: Position(0),
+            segments,
+            replication: Replication::default(),
             logged,
             recent,
             config,
@@ -137,36 +133,42 @@ impl ChordNode {
         }
         self.contacts.clear();
         self.persist(Record::Ring(self.ring.clone()), cx);
-        self.report_ring(cx);
+        self.on_new_ring(cx);
     }
 
-    fn report_ring(&self, cx: &mut Cx<'_>) {
+    /// Reports its pointers. A node without any begins to hand over its copies.
+    fn on_new_ring(&mut self, cx: &mut Cx<'_>) {
         cx.probe(match self.ring.clone() {
             Some(Pointers { predecessor, successors }) => Probe::Pointers { predecessor, successors },
             None => Probe::Outside,
         });
+        self.replication.handover = self.ring.is_none().then(|| Handover::begin(cx));
     }
 
     /// Appends a record to the log, or replaces the log by the state when it has become long.
     pub(super) fn persist(&mut self, record: Record, cx: &mut Cx<'_>) {
-        if let Record::Elements { key, .. } = &record {
-            self.recent.touch(key);
+        if let Record::Elements { sets, .. } = &record {
+            for (key, _) in sets {
+                self.recent.touch(key);
+            }
         }
         self.logged += 1;
-        if self.logged < cx.limit(CHECKPOINT_EVERY, 8).max(4 * self.sets.len()) {
+        if self.logged < cx.limit(CHECKPOINT_EVERY, 8).max(4 * self.keys()) {
             return cx.persist(record);
         }
-        let sets = self.sets.iter();
-        let sets =
-            sets.map(|(key, set)| Record::Elements { key: key.clone(), elements: set.elements.clone() });
-        cx.checkpoint([Record::Ring(self.ring.clone())].into_iter().chain(sets).collect());
+        cx.checkpoint(vec![self.snapshot()]);
         self.logged = 0;
+    }
+
+    fn snapshot(&self) -> Record {
+        Record::Snapshot { ring: self.ring.clone(), segments: self.segments.clone() }
     }
 }
 
 impl Node<ChordProtocol> for ChordNode {
     fn on_start(&mut self, cx: &mut Cx<'_>) {
-        self.report_ring(cx);
+        snapshot_after_replay(self.logged, cx, || self.snapshot());
+        self.on_new_ring(cx);
         cx.set_timer(Timer::Stabilize, self.config.stabilize);
     }
 
@@ -188,8 +190,8 @@ impl Node<ChordProtocol> for ChordNode {
             Message::Notify => self.rectify(from, cx),
             Message::NotMember { lookup: Some(lookup) } => self.on_not_member(from, lookup, cx),
             Message::NotMember { lookup: None } => self.on_absent(from, cx),
-            Message::Store { key, elements, transfer } => self.on_store(from, key, &elements, transfer, cx),
-            Message::Stored { key, count, transfer } => self.on_stored(from, &key, count, transfer, cx),
+            Message::Store { segment, page, handover } => self.on_store(from, segment, &page, handover, cx),
+            Message::Stored(receipt) => self.on_stored(from, receipt, cx),
         }
     }
 
@@ -207,12 +209,11 @@ impl Node<ChordProtocol> for ChordNode {
     }
 
     fn status(&self) -> Option<Probe> {
-        let sets = self.sets.iter();
         Some(Probe::Status {
             pointers: self.ring.clone()?,
             length: self.config.successors,
-            sizes: sets.clone().map(|(key, set)| (key.clone(), set.elements.len())).collect(),
-            pending: sets.filter(|(_, set)| set.is_pending()).map(|(key, _)| key.clone()).collect(),
+            sizes: self.segments.values().flat_map(Segment::sizes).collect(),
+            pending: self.segments.keys().copied().filter(|segment| self.is_pending(*segment)).collect(),
             waiting: self.lookups.values().filter(|lookup| lookup.is_awaited()).count(),
         })
     }
@@ -242,7 +243,7 @@ impl Node<ChordProtocol> for ChordNode {
             "predecessor": ring.and_then(|ring| ring.predecessor),
             "successors": ring.map(|ring| few(&ring.successors)),
             "fingers": few(fingers),
-            "keys": self.sets.len(),
+            "keys": self.keys(),
             "recent keys": self.recent.describe(|key| self.describe_set(key)),
         }))
     }

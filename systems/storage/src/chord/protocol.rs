@@ -11,6 +11,7 @@ use rashomon_kit::{debug_as_display, display_inner};
 use serde::{Deserialize, Serialize};
 
 use super::ring::{Pointers, Position};
+use super::segment::Segment;
 
 /// The message, timer and record types of Chord.
 #[derive(Clone, Copy, Debug)]
@@ -31,6 +32,50 @@ pub struct LookupId(pub u32);
 
 display_inner!(LookupId);
 debug_as_display!(LookupId);
+
+/// A random number that identifies a node's copy of a segment. A node that has lost its disk begins another
+/// copy, whose versions have nothing to do with the earlier ones.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub struct CopyId(pub u32);
+
+display_inner!(CopyId);
+debug_as_display!(CopyId);
+
+/// A random number that a node draws when it leaves the ring, or starts outside it. A confirmation that
+/// repeats it is from after that moment.
+#[derive(Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub struct HandoverId(pub u32);
+
+display_inner!(HandoverId);
+debug_as_display!(HandoverId);
+
+/// The sets of a copy whose last change lies between two of its versions.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Page {
+    /// The copy.
+    pub copy: CopyId,
+    /// The version before the first change.
+    pub after: usize,
+    /// The version of the last change.
+    pub until: usize,
+    /// The keys, each with its whole set.
+    pub sets: Vec<(String, Elements)>,
+}
+
+/// Says what a member has on disk of another node's copy.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Receipt {
+    /// The segment.
+    pub segment: NodeId,
+    /// The copy of the other node.
+    pub copy: CopyId,
+    /// The version up to which the member has the changes of that copy.
+    pub version: usize,
+    /// The number of elements in the member's own copy.
+    pub size: usize,
+    /// Repeats the field of `Store`.
+    pub handover: Option<HandoverId>,
+}
 
 /// A message. It may be lost, delayed or repeated, so every handler is idempotent.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -57,11 +102,11 @@ pub enum Message {
     Notify,
     /// The answer to `Find`, `Execute` and `GetPointers` of a node that is not in the ring.
     NotMember { lookup: Option<LookupId> },
-    /// A set for the owner of its key, or for a replica. With a `transfer`, the receiver becomes responsible
-    /// for it.
-    Store { key: String, elements: Elements, transfer: Option<u32> },
-    /// The answer to `Store`: this many elements are on disk.
-    Stored { key: String, count: usize, transfer: Option<u32> },
+    /// Sets for the owner of their segment, or for a replica. A node that has left the ring names its
+    /// `handover`.
+    Store { segment: NodeId, page: Page, handover: Option<HandoverId> },
+    /// The answer to `Store`.
+    Stored(Receipt),
 }
 
 /// A timer.
@@ -80,11 +125,19 @@ pub enum Timer {
 pub enum Record {
     /// The pointers of the node; none while it is not in the ring.
     Ring(Option<Pointers>),
-    /// New elements of a set.
-    Elements { key: String, elements: Elements },
+    /// New elements in the node's `copy` of a segment. `received` names another copy, and the version up to
+    /// which the node has its changes.
+    Elements {
+        segment: NodeId,
+        copy: CopyId,
+        sets: Vec<(String, Elements)>,
+        received: Option<(CopyId, usize)>,
+    },
+    /// The whole state, which replaces all earlier records.
+    Snapshot { ring: Option<Pointers>, segments: BTreeMap<NodeId, Segment> },
 }
 
-/// The elements of a set. A checkpoint shares them with the node, so neither it nor a restart copies them.
+/// The elements of a set. Its clones share them.
 #[derive(Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(from = "BTreeSet<i64>", into = "BTreeSet<i64>")]
 pub struct Elements(Arc<BTreeSet<i64>>);
@@ -136,25 +189,26 @@ pub enum Probe {
     Checked { seen: Option<Pointers> },
     /// A lookup for a client has found the owner, after `hops` requests to other nodes.
     Lookup { hops: u32 },
-    /// New elements of a set are on disk: its size before and after.
-    Grown { key: String, before: usize, after: usize },
+    /// New elements of a segment are on disk: their number before and after.
+    Grown { segment: NodeId, before: usize, after: usize },
     /// The owner has added the element of a client, and the set has this size.
     Added { key: String, size: usize },
-    /// A set has arrived, as a transfer or as a copy for a replica. `is_pending`: the node is responsible for
-    /// it now.
-    Received { key: String, is_transfer: bool, is_pending: bool },
-    /// The node begins the transfer with this number.
-    Offered { key: String, transfer: u32 },
-    /// Another node has answered with `Stored`. `is_pending`: this node is still responsible for the set.
-    Confirmed { by: NodeId, key: String, count: usize, transfer: Option<u32>, is_pending: bool },
+    /// The node answers a `Store`.
+    Received { segment: NodeId },
+    /// Another node has answered with `Stored`.
+    Confirmed { by: NodeId, receipt: Receipt },
+    /// The node is outside the ring, and begins to hand over its copies.
+    Handover { id: HandoverId },
+    /// The node answers the request to leave. It has these versions of segments.
+    Left { versions: BTreeMap<NodeId, usize> },
     /// The status of a member: its pointers, and r, the length of a complete successor list. Also the size of
-    /// each of its sets, and those that it has not transferred to another node. `waiting` counts the open
+    /// each of its sets, and the segments whose owner has not confirmed its copy. `waiting` counts the open
     /// lookups of clients.
     Status {
         pointers: Pointers,
         length: usize,
         sizes: BTreeMap<String, usize>,
-        pending: Vec<String>,
+        pending: Vec<NodeId>,
         waiting: usize,
     },
 }

@@ -3,13 +3,15 @@
 use std::time::Duration;
 
 use rashomon_core::{
-    BootError, Invariant, Node, OptionInfo, Scenario, Setup, StateView, System, SystemInfo, Tolerance, Unit,
+    BootError, Invariant, Node, NodeId, OptionInfo, Scenario, Setup, StateView, System, SystemInfo,
+    Tolerance, Unit,
 };
 
 use super::bugs::{ALLOWED_BEHAVIOURS, BUGS};
 use super::invariants;
 use super::node::{ChordNode, Config};
 use super::protocol::{ChordProtocol, Probe, Record};
+use super::ring::Position;
 use super::views;
 
 const SUCCESSORS: OptionInfo = OptionInfo {
@@ -81,9 +83,13 @@ impl System for Chord {
                 "option `successors` must be at least 2, or one failure breaks the ring".to_owned(),
             ));
         }
+        let mut circle: Vec<(Position, NodeId)> =
+            setup.nodes.iter().map(|node| (Position::of(*node), *node)).collect();
+        circle.sort_unstable();
         let config = Config {
             me: setup.me,
             nodes: setup.nodes.clone(),
+            circle,
             successors: setup.count(&SUCCESSORS, MAX_SUCCESSORS)?,
             stabilize: setup.milliseconds(&STABILIZE)?,
             timeout: setup.milliseconds(&TIMEOUT)?,
