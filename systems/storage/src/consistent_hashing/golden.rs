@@ -182,6 +182,47 @@ fn a_write_survives_when_the_ring_has_fewer_members_than_replicas() {
     assert!(transcript.contains(r#"{"type":"read_ok","value":7}"#), "{transcript}");
 }
 
+/// Lets each node contact all others. Returns how many keys they have named to each other.
+fn named_keys(cluster: &mut Scenario<Dynamo>, nodes: u16) -> usize {
+    let named = Cell::new(0);
+    for node in (1..=nodes).cycle().take(usize::from(nodes * nodes)) {
+        cluster.quietly_fire(node, Timer::Gossip);
+        cluster.deliver(|_, _, message| {
+            if let Message::Compare { seen } | Message::ComparePart { seen, .. } = message {
+                named.set(named.get() + seen.len());
+            }
+            true
+        });
+    }
+    named.get()
+}
+
+/// Dynamo, 4.7. The node n4 is a former replica of some keys, whose copies stay behind.
+#[test]
+fn anti_entropy_among_many_keys_names_only_those_of_ranges_that_differ() {
+    let write = |cluster: &mut Scenario<Dynamo>, keys: std::ops::Range<u32>, reached: &[u16]| {
+        for key in keys {
+            cluster.ask(1, "write", &format!("k{key}"), r#","value":7"#);
+            cluster.deliver_among(reached);
+            cluster.drop_messages(|_, _, _| true);
+        }
+    };
+    let mut cluster = Scenario::<Dynamo>::new(4, &[], &[]).brief();
+    write(&mut cluster, 0..500, &[1, 2, 3, 4]);
+    cluster.request(1, r#"{"type":"membership","remove":"n4"}"#);
+    cluster.deliver_all();
+    write(&mut cluster, 500..600, &[1, 2, 3]);
+    for _ in 0..3 {
+        named_keys(&mut cluster, 4);
+    }
+    assert_eq!(named_keys(&mut cluster, 4), 0);
+
+    write(&mut cluster, 600..601, &[1, 2]);
+    assert_eq!(cluster.state(3)["keys"], 600);
+    assert!((1..50).contains(&named_keys(&mut cluster, 4)));
+    assert_eq!(cluster.state(3)["keys"], 601);
+}
+
 /// Dynamo, 4.7. A full run would hide a lack of anti-entropy, because its final reads repair copies too.
 #[test]
 fn anti_entropy_makes_replicas_equal_without_a_read() {

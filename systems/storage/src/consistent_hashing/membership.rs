@@ -88,6 +88,7 @@ impl RingNode {
         info!("entering ring {} of {}; before: {}", ring.epoch, names(&ring.members), names(&ring.before));
         let place = |members| Placement::new(members, self.config.virtual_nodes, self.config.modulo);
         (self.now, self.before) = (place(&ring.members), place(&ring.before));
+        self.ranges.place(&self.now, self.config.replicas);
         (self.ring, self.ready) = (ring, false);
         self.seed.ready.clear();
         self.persist(Record::Ring(self.ring.clone()), cx);

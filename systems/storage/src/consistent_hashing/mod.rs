@@ -102,7 +102,8 @@
 //! - The ring changes only when all its members have their keys. So a member that is lost for good during a
 //!   change blocks the next one.
 //! - Session guarantees for sets, and across keys. A client of `dynamo` may miss its own change of a set.
-//! - Merkle trees (4.7), which find differences among many keys without naming each.
+//! - The inner levels of Merkle trees (4.7). A node with many keys has one digest for each range, and names
+//!   all keys of a range that differs.
 //! - Nodes delete nothing: they keep keys that they no longer replicate, as Cassandra does until its operator
 //!   runs `cleanup`.
 //! - A set must fit into one message. Nodes add elements without coordination, so each node may fill only an
@@ -159,6 +160,7 @@ mod protocol;
 
 mod ring;
 
+mod copies;
 mod object;
 
 mod coordinator;
@@ -178,7 +180,10 @@ mod system;
 #[cfg(test)]
 mod golden;
 
+pub use copies::Copies;
 pub use object::{Object, Sibling, Version, VersionVector};
-pub use protocol::{Ask, Message, OpId, Probe, Record, Reply, Request, RingProtocol, Timer};
-pub use ring::{Epoch, Placement, Ring};
+pub use protocol::{
+    Ask, KeyVersions, Message, OpId, Part, Probe, Record, Reply, Request, RingProtocol, Timer,
+};
+pub use ring::{Epoch, KeyRange, Placement, Ring};
 pub use system::{ConsistentHashing, Dynamo};

@@ -3,16 +3,18 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use rashomon_core::{Node, NodeId, Ticket};
-use rashomon_kit::{few, names};
+use rashomon_kit::{few, names, snapshot_after_replay};
 use serde_json::{Value, json};
 
+use super::anti_entropy::Comparisons;
 use super::bugs::TOMBSTONE_RESURRECTION;
 use super::config::{Config, Cx};
 use super::coordinator::Operation;
+use super::copies::Copies;
 use super::membership::Seed;
 use super::object::{Object, Version};
 use super::protocol::{Message, OpId, Probe, Record, Request, RingProtocol, Timer};
-use super::ring::{Epoch, Placement, Ring};
+use super::ring::{Epoch, KeyRanges, Placement, Ring};
 use super::transfer::Transfer;
 use crate::recent::Recent;
 
@@ -32,7 +34,10 @@ pub(super) struct RingNode {
     pub(super) transfer: Transfer,
     /// The progress of the current change of the ring. Only the seed node uses it.
     pub(super) seed: Seed,
-    pub(super) objects: BTreeMap<String, Object>,
+    pub(super) copies: Copies,
+    /// Only `dynamo` has ranges, and compares them.
+    pub(super) ranges: KeyRanges,
+    pub(super) comparisons: Comparisons,
     pub(super) operations: BTreeMap<OpId, Operation>,
     /// The position in `config.nodes` of the node that it contacts next.
     pub(super) next_contact: usize,
@@ -45,27 +50,35 @@ impl RingNode {
     /// Rebuilds a node from its log. The first ring has all nodes.
     pub(super) fn boot(config: Config, records: Vec<Record>) -> RingNode {
         let all: BTreeSet<NodeId> = config.nodes.iter().copied().collect();
+        let place = |members: &BTreeSet<NodeId>| Placement::new(members, config.virtual_nodes, config.modulo);
+        let mut ranges = if config.is_strict() { KeyRanges::default() } else { KeyRanges::new(&place(&all)) };
         let mut ring = Ring { epoch: Epoch(1), members: all.clone(), before: all };
-        let (mut ready, mut objects, logged) = (Epoch(1), BTreeMap::new(), records.len());
+        let (mut ready, mut copies, logged) = (Some(Epoch(1)), Copies::default(), records.len());
         let mut recent = Recent::new();
         for record in records {
             match record {
                 Record::Ring(next) => ring = next,
-                Record::Ready(epoch) => ready = epoch,
+                Record::Ready(epoch) => ready = Some(epoch),
                 Record::Object { key, object } => {
                     recent.touch(&key);
-                    objects.insert(key, object);
+                    copies.set(&key, Some(object), ranges.of(&key));
+                }
+                Record::Snapshot { ring: next, ready: is_ready, copies: all } => {
+                    (ready, ring, copies) = (is_ready.then_some(next.epoch), next, all);
                 }
             }
         }
-        let place = |members| Placement::new(members, config.virtual_nodes, config.modulo);
+        let now = place(&ring.members);
+        ranges.place(&now, config.replicas);
         RingNode {
-            now: place(&ring.members),
+            now,
             before: place(&ring.before),
-            ready: ready == ring.epoch,
+            ready: ready == Some(ring.epoch),
             transfer: Transfer::default(),
             seed: Seed::new(&ring),
-            objects,
+            copies,
+            ranges,
+            comparisons: Comparisons::new(),
             operations: BTreeMap::new(),
             next_contact: 0,
             logged,
@@ -82,42 +95,36 @@ impl RingNode {
 
     /// The node's copy of a key.
     pub(super) fn object(&self, key: &str) -> Object {
-        self.objects.get(key).cloned().unwrap_or_default()
+        self.copies.objects.get(key).cloned().unwrap_or_default()
     }
 
     /// Merges another copy into the node's own, and persists the result if that changes it.
     pub(super) fn store(&mut self, key: &str, object: &Object, cx: &mut Cx<'_>) {
         let mut merged = self.object(key);
         merged.merge(object);
-        if self.objects.get(key) == Some(&merged) {
+        if self.copies.objects.get(key) == Some(&merged) {
             return;
         }
         self.recent.touch(key);
         let record = Record::Object { key: key.to_owned(), object: merged.clone() };
-        if merged.siblings.is_empty()
-            && merged.version == Version::default()
-            && cx.has(TOMBSTONE_RESURRECTION)
-        {
-            self.objects.remove(key);
-        } else {
-            self.objects.insert(key.to_owned(), merged);
-        }
+        let is_empty = merged.siblings.is_empty() && merged.version == Version::default();
+        let is_deleted = is_empty && cx.has(TOMBSTONE_RESURRECTION);
+        self.copies.set(key, (!is_deleted).then_some(merged), self.ranges.of(key));
         self.persist(record, cx);
     }
 
     /// Appends a record to the log, or replaces the log by the state when it has become long.
     pub(super) fn persist(&mut self, record: Record, cx: &mut Cx<'_>) {
         self.logged += 1;
-        if self.logged < self.config.checkpoint_every.max(4 * self.objects.len()) {
+        if self.logged < self.config.checkpoint_every.max(4 * self.copies.objects.len()) {
             return cx.persist(record);
         }
-        let ready = self.ready.then_some(Record::Ready(self.ring.epoch));
-        let objects = self.objects.iter();
-        let objects =
-            objects.map(|(key, object)| Record::Object { key: key.clone(), object: object.clone() });
-        let records = [Record::Ring(self.ring.clone())].into_iter().chain(ready).chain(objects);
-        cx.checkpoint(records.collect());
+        cx.checkpoint(vec![self.snapshot()]);
         self.logged = 0;
+    }
+
+    fn snapshot(&self) -> Record {
+        Record::Snapshot { ring: self.ring.clone(), ready: self.ready, copies: self.copies.clone() }
     }
 
     /// Whether the node may answer for a key. In `consistent_hashing` it must have everything that was stored
@@ -145,6 +152,7 @@ impl RingNode {
 
 impl Node<RingProtocol> for RingNode {
     fn on_start(&mut self, cx: &mut Cx<'_>) {
+        snapshot_after_replay(self.logged, cx, || self.snapshot());
         cx.probe(Probe::Enter { epoch: self.ring.epoch, members: self.ring.members.clone() });
         self.start_transfer(cx);
         cx.set_timer(Timer::Gossip, self.config.gossip);
@@ -172,7 +180,10 @@ impl Node<RingProtocol> for RingNode {
             Message::Fetched { epoch, after, objects, more } => {
                 self.on_fetched(from, epoch, after.as_deref(), objects, more, cx);
             }
-            Message::Compare { seen } => self.on_compare(from, seen, cx),
+            Message::Compare { seen } => drop(self.ask_for_missing(from, seen, cx)),
+            Message::Digests(digests) => self.on_digests(from, digests, cx),
+            Message::Differ(ranges) => self.on_differ(from, ranges, cx),
+            Message::ComparePart { part, seen } => self.on_compare_part(from, part, seen, cx),
             Message::Missing { keys } => self.on_missing(from, keys, cx),
         }
     }
@@ -187,8 +198,11 @@ impl Node<RingProtocol> for RingNode {
 
     fn status(&self) -> Option<Probe> {
         let (epoch, ready, operations) = (self.ring.epoch, self.ready, self.operations.len());
-        let copies =
-            self.objects.iter().map(|(key, object)| (key.clone(), (object.clone(), self.replicas(key))));
+        let copies = self
+            .copies
+            .objects
+            .iter()
+            .map(|(key, object)| (key.clone(), (object.clone(), self.replicas(key))));
         Some(Probe::Status { epoch, ready, operations, copies: copies.collect() })
     }
 
@@ -210,8 +224,8 @@ impl Node<RingProtocol> for RingNode {
             "ring": self.ring.epoch,
             "members": names(&self.ring.members),
             "awaits keys from": names(self.transfer.keys().filter(|_| !self.ready)),
-            "keys": self.objects.len(),
-            "recent keys": self.recent.describe(|key| self.objects.get(key).map(Object::describe)),
+            "keys": self.copies.objects.len(),
+            "recent keys": self.recent.describe(|key| self.copies.objects.get(key).map(Object::describe)),
             "preference lists": self.recent.describe(|key| Some(names(&self.replicas(key)))),
             "operations": few(self.operations.values().map(Operation::describe)),
         }))

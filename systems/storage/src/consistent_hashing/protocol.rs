@@ -3,12 +3,13 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use rashomon_core::{Map, MembershipChange, NodeId, Protocol, Value};
-use rashomon_kit::kv::key;
+use rashomon_kit::kv::{Digest, key};
 use rashomon_kit::{debug_as_display, display_inner};
 use serde::{Deserialize, Serialize};
 
+use super::copies::Copies;
 use super::object::{Object, Version, VersionVector};
-use super::ring::{Epoch, Ring};
+use super::ring::{Epoch, KeyRange, Ring};
 
 /// The message, timer and record types of `consistent_hashing` and `dynamo`.
 #[derive(Clone, Copy, Debug)]
@@ -29,6 +30,22 @@ pub struct OpId(pub u32);
 
 display_inner!(OpId);
 debug_as_display!(OpId);
+
+/// A key, with the versions that a node has seen of its register and of its set.
+pub type KeyVersions = (String, Version, VersionVector);
+
+/// Identifies one of the lists that together name all keys that a node has in a range.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Part {
+    /// The range.
+    pub range: KeyRange,
+    /// The node's digest of the whole range.
+    pub digest: Digest,
+    /// The position of the list, from 0.
+    pub number: usize,
+    /// The number of lists.
+    pub total: usize,
+}
 
 /// A message. It may be lost, delayed or repeated, so every handler is idempotent.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -52,8 +69,14 @@ pub enum Message {
     /// The answer to `Fetch`: the next keys, and whether there are more.
     Fetched { epoch: Epoch, after: Option<String>, objects: Vec<(String, Object)>, more: bool },
     /// Anti-entropy: the sender has seen these versions of keys that the receiver replicates.
-    Compare { seen: Vec<(String, Version, VersionVector)> },
-    /// The answer to `Compare`: the sender of this answer lacks versions of these keys.
+    Compare { seen: Vec<KeyVersions> },
+    /// Anti-entropy among many keys: the sender's digests of ranges that the receiver replicates.
+    Digests(Vec<(KeyRange, Digest)>),
+    /// The answer to `Digests`: the sender of this answer may lack versions in these ranges.
+    Differ(Vec<KeyRange>),
+    /// An answer to `Differ`: like `Compare`, for a part of a range.
+    ComparePart { part: Part, seen: Vec<KeyVersions> },
+    /// The answer to a comparison: the sender of this answer lacks versions of these keys.
     Missing { keys: Vec<String> },
 }
 
@@ -79,6 +102,9 @@ pub enum Record {
     Ready(Epoch),
     /// The node's copy of a key.
     Object { key: String, object: Object },
+    /// The whole state, which replaces all earlier records. `ready` says whether the node has all its keys of
+    /// the ring.
+    Snapshot { ring: Ring, ready: bool, copies: Copies },
 }
 
 /// Events that nodes report about themselves to the harness, which checks the invariants against them.

@@ -34,6 +34,49 @@ pub struct Ring {
     pub before: BTreeSet<NodeId>,
 }
 
+/// The keys between two neighbouring virtual nodes, if every node were a member. They have the same replicas
+/// in every ring.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub struct KeyRange(pub usize);
+
+display_inner!(KeyRange);
+debug_as_display!(KeyRange);
+
+/// The [ranges of keys](KeyRange), and their replicas in one ring.
+#[derive(Debug, Default)]
+pub(super) struct KeyRanges {
+    /// The position at which each range ends.
+    ends: Vec<u64>,
+    replicas: Vec<Vec<NodeId>>,
+}
+
+impl KeyRanges {
+    /// The ranges of the placement on `all` nodes. They have no replicas until they are placed.
+    pub(super) fn new(all: &Placement) -> KeyRanges {
+        KeyRanges { ends: all.circle.iter().map(|(position, _)| *position).collect(), replicas: Vec::new() }
+    }
+
+    /// Puts each range on `count` nodes.
+    pub(super) fn place(&mut self, placement: &Placement, count: usize) {
+        self.replicas = self.ends.iter().map(|end| placement.at(*end, count)).collect();
+    }
+
+    /// The range of a key, if there are ranges.
+    pub(super) fn of(&self, key: &str) -> Option<KeyRange> {
+        let position = position_of(key);
+        self.ends.partition_point(|end| *end < position).checked_rem(self.ends.len()).map(KeyRange)
+    }
+
+    /// Whether a node is a replica of a range.
+    pub(super) fn is_on(&self, range: KeyRange, node: NodeId) -> bool {
+        self.replicas[range.0].contains(&node)
+    }
+}
+
+fn position_of(key: &str) -> u64 {
+    Hasher::new("key").text(key).finish().0
+}
+
 /// How many keys [`Placement::moved`] looks at.
 pub(super) const SAMPLE: u64 = 1000;
 
@@ -62,7 +105,7 @@ impl Placement {
 
     /// The first `count` nodes for a key, or all if there are fewer.
     pub fn nodes(&self, key: &str, count: usize) -> Vec<NodeId> {
-        self.at(Hasher::new("key").text(key).finish().0, count)
+        self.at(position_of(key), count)
     }
 
     fn at(&self, position: u64, count: usize) -> Vec<NodeId> {

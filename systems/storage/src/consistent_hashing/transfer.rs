@@ -14,6 +14,7 @@
 //! the next change.
 
 use std::collections::BTreeMap;
+use std::ops::Bound;
 
 use rashomon_core::NodeId;
 use tracing::info;
@@ -86,8 +87,9 @@ impl RingNode {
                 && (has_fewer_replicas || !self.before.nodes(key, replicas).contains(&from))
         };
         let (mut objects, mut bytes, mut more) = (Vec::new(), 0, false);
-        for (key, object) in &self.objects {
-            if after.as_ref().is_some_and(|after| key <= after) || !takes_over(key) {
+        let start = after.as_deref().map_or(Bound::Unbounded, Bound::Excluded);
+        for (key, object) in self.copies.objects.range::<str>((start, Bound::Unbounded)) {
+            if !takes_over(key) {
                 continue;
             }
             bytes += 6 * key.len() + object.bytes();
