@@ -36,7 +36,7 @@ pub(crate) const RETRY: OptionInfo = OptionInfo {
 };
 pub(crate) const CHECKPOINT_EVERY: OptionInfo = OptionInfo {
     name: "checkpoint-every",
-    summary: "number of records after which a node replaces its log by its state",
+    summary: "fewest records after which a node replaces its log by its state",
     unit: Unit::Count,
     default: 512,
     range: (16, 512),
@@ -48,12 +48,14 @@ pub(crate) struct Journal {
     /// The records since the last checkpoint.
     records: u64,
     checkpoint_every: u64,
+    /// The number of records that the last checkpoint since the start has written.
+    checkpointed: u64,
 }
 
 impl Journal {
     /// The log of a node that has read this many records.
     pub(crate) fn new(records: usize, checkpoint_every: u64) -> Journal {
-        Journal { records: records as u64, checkpoint_every }
+        Journal { records: records as u64, checkpoint_every, checkpointed: 0 }
     }
 
     /// Logs a change that the node has already made. If a checkpoint is due, `state` supplies the records for
@@ -65,27 +67,54 @@ impl Journal {
         cx: &mut Context<'_, P>,
     ) {
         self.records += 1;
-        if self.records < self.checkpoint_every {
+        // A large state waits longer, which bounds the cost of checkpoints for each record.
+        if self.records < self.checkpoint_every.max(self.checkpointed / 4) {
             return cx.persist(record);
         }
-        self.records = 0;
-        cx.checkpoint(state());
+        let state = state();
+        (self.records, self.checkpointed) = (0, state.len() as u64);
+        cx.checkpoint(state);
     }
 }
 
-/// Maximum number of replicas that a heartbeat names.
-const REPORTED_AT_ONCE: usize = 64;
+/// Maximum number of replicas that one message names.
+const PAGE: usize = 64;
+/// A server names all its replicas within this many heartbeats. Otherwise a master that has restarted would
+/// need ever longer to learn them.
+const HEARTBEATS_PER_REPORT: usize = 10;
 
-/// Returns the next page of replicas to report in a heartbeat. `reported` is the cursor: the last replica of
-/// the previous page. After the last page, the reports start over.
+/// Returns the next pages of replicas to report in a heartbeat, at least one. `reported` is the cursor: the
+/// last replica of the previous page. After the last page, the reports start over.
 pub(crate) fn next_report<K: Copy + Ord, R, S>(
     replicas: &BTreeMap<K, R>,
     reported: &mut Option<K>,
     state: impl Fn(&R) -> S,
-) -> Vec<(K, S)> {
-    let after = reported.map_or(Bound::Unbounded, Bound::Excluded);
-    let next = replicas.range((after, Bound::Unbounded)).take(REPORTED_AT_ONCE);
-    let report: Vec<(K, S)> = next.map(|(name, replica)| (*name, state(replica))).collect();
-    *reported = report.last().filter(|_| report.len() == REPORTED_AT_ONCE).map(|(name, _)| *name);
-    report
+) -> Vec<Vec<(K, S)>> {
+    let next_page = |_| {
+        let after = reported.map_or(Bound::Unbounded, Bound::Excluded);
+        let next = replicas.range((after, Bound::Unbounded)).take(PAGE);
+        let page: Vec<(K, S)> = next.map(|(name, replica)| (*name, state(replica))).collect();
+        *reported = page.last().filter(|_| page.len() == PAGE).map(|(name, _)| *name);
+        page
+    };
+    (0..=replicas.len() / (PAGE * HEARTBEATS_PER_REPORT)).map(next_page).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use std::collections::BTreeSet;
+
+    use super::*;
+
+    #[test]
+    fn a_few_heartbeats_name_every_replica() {
+        for count in [0, 1, 64, 639, 640, 20_000] {
+            let replicas: BTreeMap<usize, ()> = (0..count).map(|name| (name, ())).collect();
+            let mut cursor = None;
+            let pages = (0..HEARTBEATS_PER_REPORT).flat_map(|_| next_report(&replicas, &mut cursor, |()| ()));
+            let pages: Vec<Vec<(usize, ())>> = pages.collect();
+            assert!(pages.len() >= HEARTBEATS_PER_REPORT && pages.iter().all(|page| page.len() <= PAGE));
+            assert_eq!(pages.into_iter().flatten().collect::<BTreeSet<_>>().len(), count);
+        }
+    }
 }

@@ -169,8 +169,9 @@ impl Chunkserver {
     }
 
     fn heartbeat(&mut self, cx: &mut Cx<'_>) {
-        let chunks = next_report(&self.replicas, &mut self.reported, |replica| replica.version);
-        cx.send(self.config.master, Message::Heartbeat { chunks });
+        for chunks in next_report(&self.replicas, &mut self.reported, |replica| replica.version) {
+            cx.send(self.config.master, Message::Heartbeat { chunks });
+        }
         cx.set_timer(Timer::Heartbeat, self.config.heartbeat);
     }
 

@@ -26,6 +26,8 @@ const ASKED_FOR_VERSION: u32 = 4;
 const MAX_WAITING: usize = 64;
 /// Maximum number of chunks whose repair begins at a time (4.3).
 const REPAIRED_AT_ONCE: usize = 16;
+/// The load of a chunkserver counts this many of the newest chunks, so that a placement takes a bounded time.
+const BALANCED_CHUNKS: usize = 1024;
 
 /// Maximum number of chunk locations in one answer, so that the answer fits into a message.
 pub(super) fn located_at_once(cx: &Cx<'_>) -> usize {
@@ -236,8 +238,8 @@ impl Master {
 
     /// The chunkservers with the fewest replicas, as many as a chunk needs beside `others` (4.2).
     fn emptiest(&self, others: &BTreeSet<NodeId>) -> BTreeSet<NodeId> {
-        let load =
-            |server: &NodeId| self.chunks.iter().filter(|chunk| chunk.replicas.contains(server)).count();
+        let newest = self.chunks.iter().rev().take(BALANCED_CHUNKS);
+        let load = |server: &NodeId| newest.clone().filter(|chunk| chunk.replicas.contains(server)).count();
         let mut servers: Vec<NodeId> = self.alive.difference(others).copied().collect();
         servers.sort_by_cached_key(load);
         servers.into_iter().take(self.config.copies.saturating_sub(others.len())).collect()

@@ -142,8 +142,9 @@ impl DataNode {
     }
 
     fn heartbeat(&mut self, cx: &mut Cx<'_>) {
-        let replicas = next_report(&self.replicas, &mut self.reported, |replica| replica.stamp);
-        cx.send(self.config.namenode, Message::Heartbeat { replicas });
+        for replicas in next_report(&self.replicas, &mut self.reported, |replica| replica.stamp) {
+            cx.send(self.config.namenode, Message::Heartbeat { replicas });
+        }
         cx.set_timer(Timer::Heartbeat, self.config.heartbeat);
     }
 
