@@ -15,15 +15,20 @@ pub trait Journaled: Default {
 
     /// The records that rebuild this state from the default state. A checkpoint replaces the log with them.
     fn snapshot(&self) -> Vec<Self::Record>;
+
+    /// How many ordinary records cost as much to write as this `snapshot` of the state.
+    fn weight(&self, snapshot: &[Self::Record]) -> usize {
+        snapshot.len()
+    }
 }
 
 /// Durable state. It can be read like the state itself, and changed only by [`append`](Journal::append).
 #[derive(Debug, Default)]
 pub struct Journal<S> {
     state: S,
-    /// The number of records in the log.
+    /// The number of records in the log, in which a checkpoint counts with its weight.
     length: usize,
-    /// The number of records that the last checkpoint wrote.
+    /// The weight of the last checkpoint. It is 0 after a start, so a long replay soon causes a checkpoint.
     checkpointed: usize,
 }
 
@@ -52,7 +57,8 @@ impl<S: Journaled> Journal<S> {
             return cx.persist(record.into());
         }
         let snapshot = self.state.snapshot();
-        (self.length, self.checkpointed) = (snapshot.len(), snapshot.len());
+        let weight = self.state.weight(&snapshot);
+        (self.length, self.checkpointed) = (weight, weight);
         cx.checkpoint(snapshot.into_iter().map(Into::into).collect());
     }
 }

@@ -73,6 +73,11 @@ impl RecentKeys {
         }
     }
 
+    /// The keys, the newest first.
+    pub fn keys(&self) -> impl Iterator<Item = &String> {
+        self.0.iter()
+    }
+
     /// A map from each of these keys to one field of its entry in `table`.
     pub fn describe<T, V: Into<Value>>(&self, table: &BTreeMap<String, T>, field: impl Fn(&T) -> V) -> Value {
         few_entries(self.0.iter().filter_map(|key| Some((key, field(table.get(key)?)))))

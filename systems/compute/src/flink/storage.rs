@@ -1,5 +1,6 @@
 //! The two ends of the job: the log with its input, and the store with its checkpoints and output.
 
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 use rashomon_core::rpc::{ErrorCode, RpcError};
@@ -21,6 +22,8 @@ const MAX_TIME: u64 = 1 << 53;
 const MAX_RECORD_BYTES: usize = 900;
 const FETCH_BYTES: usize = 2 * MAX_RECORD_BYTES;
 const PAGE_BYTES: usize = 500_000;
+/// The number of records in each file of a partition. As in Kafka, a start reads only the last file.
+const SEGMENT: usize = 256;
 /// How long a read at the end of the output waits for more.
 const LONG_POLL: Duration = Duration::from_millis(150);
 
@@ -42,17 +45,32 @@ pub(super) fn is_full(records: &[Record], cx: &Cx<'_>) -> bool {
 
 pub(super) struct Log {
     files: Files<()>,
-    /// The records in the file of each partition.
-    partitions: [Vec<Record>; PARTITIONS],
+    /// The number of records in each partition.
+    ends: [usize; PARTITIONS],
+    /// The records of the files that were used since the start, by partition and number.
+    segments: BTreeMap<(usize, usize), Vec<Record>>,
+}
+
+fn segment_path(partition: usize, number: usize) -> String {
+    format!("{partition}/{number:09}")
 }
 
 impl Log {
     pub(super) fn boot(records: Vec<FileRecord>) -> Log {
         let files = Files::restore(records);
-        let read = |partition: usize| {
-            from_lines(&files.local().read(&partition.to_string()).unwrap_or_default()).collect()
+        let end = |partition: usize| {
+            let folder = format!("{partition}/");
+            let last = files.local().list(&folder).enumerate().last();
+            last.map_or(0, |(number, (_, text))| number * SEGMENT + text.lines().count())
         };
-        Log { partitions: std::array::from_fn(read), files }
+        Log { ends: std::array::from_fn(end), segments: BTreeMap::new(), files }
+    }
+
+    fn segment(&mut self, partition: usize, number: usize) -> &mut Vec<Record> {
+        self.segments.entry((partition, number)).or_insert_with(|| {
+            from_lines(&self.files.local().read(&segment_path(partition, number)).unwrap_or_default())
+                .collect()
+        })
     }
 }
 
@@ -71,8 +89,10 @@ impl Node<FlinkProtocol> for Log {
         if record.bytes() > MAX_RECORD_BYTES {
             return cx.refuse(ticket, malformed(format!("a record has at most {MAX_RECORD_BYTES} bytes")));
         }
-        self.files.change_local(vec![Change::Append(partition.to_string(), to_line(&record))], cx);
-        self.partitions[partition].push(record);
+        let (number, line) = (self.ends[partition] / SEGMENT, to_line(&record));
+        self.segment(partition, number).push(record);
+        self.ends[partition] += 1;
+        self.files.change_local(vec![Change::Append(segment_path(partition, number), line)], cx);
         cx.reply(ticket, Reply::Emit);
     }
 
@@ -80,8 +100,12 @@ impl Node<FlinkProtocol> for Log {
         let Message::Fetch(execution, subtask, splits) = message else { return };
         let size = fetch_size(cx);
         let read = |split: Split| {
-            let unread = &self.partitions[split.partition][split.offset..];
-            (split, unread[..fitting(unread.iter().take(size).map(Record::bytes), FETCH_BYTES)].to_vec())
+            let offsets = (split.offset..self.ends[split.partition]).take(size);
+            let record =
+                |offset: usize| self.segment(split.partition, offset / SEGMENT)[offset % SEGMENT].clone();
+            let mut records: Vec<Record> = offsets.map(record).collect();
+            records.truncate(fitting(records.iter().map(Record::bytes), FETCH_BYTES));
+            (split, records)
         };
         cx.send(
             from,
@@ -90,7 +114,7 @@ impl Node<FlinkProtocol> for Log {
     }
 
     fn describe(&self) -> Option<Value> {
-        Some(json!({"end offsets": self.partitions.each_ref().map(Vec::len)}))
+        Some(json!({"end offsets": self.ends}))
     }
 }
 

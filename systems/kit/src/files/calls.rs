@@ -90,7 +90,7 @@ impl<T> Files<T> {
 
     /// Changes the node's own files atomically.
     pub fn change_local(&mut self, changes: Vec<Change>, cx: &mut Context<'_, impl UsesFiles>) {
-        self.disk.append(FileRecord(changes, None), cx);
+        self.disk.append(FileRecord::Transaction(changes, None), cx);
     }
 
     /// Reads a file or a folder of any node.
@@ -195,7 +195,7 @@ impl<T> Files<T> {
         let failed =
             guards.iter().position(|Guard(path, text)| self.disk.read(path).as_deref() != text.as_deref());
         let changes = if failed.is_none() { changes } else { Vec::new() };
-        self.disk.append(FileRecord(changes, Some((id, failed))), cx);
+        self.disk.append(FileRecord::Transaction(changes, Some((id, failed))), cx);
         cx.send(from, FileMessage::Transacted(id, failed).into());
     }
 

@@ -1,14 +1,13 @@
 //! The durable files of one node.
 
 use std::borrow::Cow;
-use std::collections::BTreeMap;
 use std::ops::Bound;
 
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
 use super::election::EPOCH;
-use crate::Journaled;
+use crate::{Journaled, SharedMap};
 
 /// Maximum number of bytes of text in one message, after escaping for JSON.
 pub(super) const CHUNK: usize = 6000;
@@ -47,14 +46,19 @@ pub struct CallId {
 /// A transaction of another node, and the position of the guard that failed, if one did.
 pub(super) type Receipt = (CallId, Option<usize>);
 
-/// A transaction in the log.
+/// A record of the log.
 #[derive(Clone, Debug, Serialize, Deserialize)]
-pub struct FileRecord(pub(super) Vec<Change>, pub(super) Option<Receipt>);
+pub enum FileRecord {
+    /// The changes of a transaction, with its receipt if it is that of another node.
+    Transaction(Vec<Change>, Option<Receipt>),
+    /// All files, which replace the earlier records.
+    Snapshot(Disk),
+}
 
-/// The files of a node.
-#[derive(Debug, Default)]
+/// The files of a node. Its clones share them.
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub struct Disk {
-    files: BTreeMap<String, String>,
+    files: SharedMap<String, String>,
     /// The transactions whose callers may still wait, and at least one of each session.
     pub(super) receipts: Vec<Receipt>,
 }
@@ -67,8 +71,8 @@ impl Disk {
         Some(texts.fold(first, |all, text| all + text))
     }
 
-    fn starting_at(&self, path: &str) -> std::collections::btree_map::Range<'_, String, String> {
-        self.files.range::<str, _>((Bound::Included(path), Bound::Unbounded))
+    fn starting_at(&self, path: &str) -> impl Iterator<Item = (&String, &String)> {
+        self.files.range::<str>((Bound::Included(path), Bound::Unbounded))
     }
 
     fn at<'d>(&'d self, path: &str) -> impl Iterator<Item = (&'d String, &'d String)> {
@@ -77,15 +81,18 @@ impl Disk {
 
     /// Removes files from `first` on, as long as they match.
     fn take(&mut self, first: &str, matches: &dyn Fn(&str) -> bool) -> Vec<(String, String)> {
-        let paths = self.starting_at(first).map(|(path, _)| path).take_while(|path| matches(path));
-        let paths: Vec<String> = paths.cloned().collect();
-        paths.iter().filter_map(|path| self.files.remove_entry(path)).collect()
+        let files = self.starting_at(first).take_while(|(path, _)| matches(path));
+        let files: Vec<(String, String)> = files.map(|(path, text)| (path.clone(), text.clone())).collect();
+        for (path, _) in &files {
+            self.files.remove(path);
+        }
+        files
     }
 
     fn change(&mut self, change: &Change) {
         match change {
-            Change::Put(path, text) => drop(self.files.insert(path.clone(), text.clone())),
-            Change::Append(path, text) => self.files.entry(path.clone()).or_default().push_str(text),
+            Change::Put(path, text) => self.files.insert(path.clone(), text.clone()),
+            Change::Append(path, text) => self.files.get_or_default(path).push_str(text),
             Change::Rename(from, to) => {
                 for (path, text) in self.take(from, &|file| contains(from, file)) {
                     self.files.insert([to, &path[from.len()..]].concat(), text);
@@ -119,7 +126,11 @@ fn contains(path: &str, file: &str) -> bool {
 impl Journaled for Disk {
     type Record = FileRecord;
 
-    fn apply(&mut self, FileRecord(changes, receipt): &FileRecord) {
+    fn apply(&mut self, record: &FileRecord) {
+        let (changes, receipt) = match record {
+            FileRecord::Transaction(changes, receipt) => (changes, receipt),
+            FileRecord::Snapshot(disk) => return self.clone_from(disk),
+        };
         for change in changes {
             self.change(change);
         }
@@ -130,9 +141,11 @@ impl Journaled for Disk {
     }
 
     fn snapshot(&self) -> Vec<FileRecord> {
-        let files = self.files.iter().flat_map(|(path, text)| appends(path, text));
-        let receipts = self.receipts.iter().map(|receipt| FileRecord(Vec::new(), Some(*receipt)));
-        files.map(|change| FileRecord(vec![change], None)).chain(receipts).collect()
+        vec![FileRecord::Snapshot(self.clone())]
+    }
+
+    fn weight(&self, _snapshot: &[FileRecord]) -> usize {
+        self.files.len() + self.receipts.len()
     }
 }
 

@@ -163,4 +163,5 @@ pub use protocol::{
     Access, Action, Answer, Entry, Lease, LockProtocol, Message, Owner, Probe, Record, Reply, Request, Round,
     SectionId, SectionTimer, Timer, Token,
 };
+pub use resource::Cell;
 pub use system::{Lock, Redlock};

@@ -4,8 +4,10 @@ use std::fmt;
 
 use rashomon_core::{NodeId, Protocol, variant_name};
 use rashomon_kit::kv::key;
-use rashomon_kit::{debug_as_display, display_inner};
+use rashomon_kit::{SharedMap, debug_as_display, display_inner};
 use serde::{Deserialize, Serialize, Serializer};
+
+use super::resource::Cell;
 
 /// The message, timer and record types of the lock service, with tokens or without.
 #[derive(Clone, Copy, Debug)]
@@ -189,6 +191,8 @@ pub enum Record {
         /// The read or write.
         entry: Entry,
     },
+    /// Resource: a snapshot of all keys.
+    Cells(SharedMap<String, Cell>),
 }
 
 /// An active lease.

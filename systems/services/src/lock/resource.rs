@@ -5,11 +5,10 @@
 //! raise the fence as well: a section bases its writes on what it read, so no older section may change that
 //! value afterwards.
 
-use std::collections::BTreeMap;
-
 use rashomon_core::rpc::RpcError;
 use rashomon_core::{BootError, Node, NodeId, Ticket};
-use rashomon_kit::RecentKeys;
+use rashomon_kit::{RecentKeys, SharedMap, few_entries, snapshot_after_replay};
+use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 use tracing::warn;
 
@@ -22,12 +21,15 @@ use super::protocol::{
 /// The resource. It persists an accepted read or write before it answers.
 #[derive(Debug, Default)]
 pub(super) struct Resource {
-    cells: BTreeMap<String, Cell>,
+    cells: SharedMap<String, Cell>,
     recent: RecentKeys,
+    /// The number of records that it has read at its start.
+    replayed: usize,
 }
 
-#[derive(Debug, Default)]
-struct Cell {
+/// What the resource stores under a key.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Cell {
     value: u64,
     /// The greatest token that was shown.
     fence: Token,
@@ -62,26 +64,40 @@ impl Cell {
 impl Resource {
     /// Rebuilds a resource from its log.
     pub(super) fn boot(records: Vec<Record>) -> Result<Resource, BootError> {
-        let mut resource = Resource::default();
+        let mut resource = Resource { replayed: records.len(), ..Resource::default() };
         for record in records {
-            let Record::Entry { key, entry } = record else {
-                return Err(BootError("the resource's log has a record of the lock server".to_owned()));
-            };
-            resource.recent.touch(&key);
-            resource.cells.entry(key).or_default().accept(entry, true);
+            match record {
+                Record::Entry { key, entry } => {
+                    resource.recent.touch(&key);
+                    resource.cells.get_or_default(&key).accept(entry, true);
+                }
+                Record::Cells(cells) => resource.cells = cells,
+                Record::Lock { .. } => {
+                    return Err(BootError("the resource's log has a record of the lock server".to_owned()));
+                }
+            }
         }
         Ok(resource)
+    }
+
+    /// One field of each cell that was used recently.
+    fn describe_recent<V: Into<Value>>(&self, field: impl Fn(&Cell) -> V) -> Value {
+        few_entries(self.recent.keys().filter_map(|key| Some((key, field(self.cells.get(key)?)))))
     }
 }
 
 impl Node<LockProtocol> for Resource {
+    fn on_start(&mut self, cx: &mut Cx<'_>) {
+        snapshot_after_replay(self.replayed, cx, || Record::Cells(self.cells.clone()));
+    }
+
     fn on_message(&mut self, from: NodeId, message: Message, cx: &mut Cx<'_>) {
         let Message::Access { key, owner, token, work, access } = message else { return };
         if owner.node != from {
             return;
         }
         self.recent.touch(&key);
-        let cell = self.cells.entry(key.clone()).or_default();
+        let cell = self.cells.get_or_default(&key);
         let (step, value) = match access {
             Access::Read => (0, cell.value),
             Access::Write { step, value } => (step, value),
@@ -116,9 +132,9 @@ impl Node<LockProtocol> for Resource {
     fn describe(&self) -> Option<Value> {
         Some(json!({
             "role": "resource",
-            "value": self.recent.describe(&self.cells, |cell| cell.value),
-            "fence": self.recent.describe(&self.cells, |cell| cell.fence.0),
-            "last access": self.recent.describe(&self.cells, Cell::last_access),
+            "value": self.describe_recent(|cell| cell.value),
+            "fence": self.describe_recent(|cell| cell.fence.0),
+            "last access": self.describe_recent(Cell::last_access),
         }))
     }
 }
