@@ -86,11 +86,13 @@ impl Server {
         }
     }
 
-    /// Puts a part of a shard into the log. If the group has the whole shard already, it says so.
+    /// Puts a missing part of a shard into the log. If the group has the whole shard already, it says so.
     fn on_part(&mut self, from: NodeId, part: SnapshotChunk<Move>, cx: &mut Cx<'_>) {
         let shards = &self.replica.raft.machine;
         if shards.expects(part.id, cx.has(LATE_PART_ACCEPTED)) {
-            self.submit(Command::Receive(part), cx);
+            if !shards.has_part(&part) {
+                self.submit(Command::Receive(part), cx);
+            }
         } else if part.id.epoch <= shards.epoch() {
             cx.send(from, Message::Server(ServerMessage::Taken(part.id)));
         }

@@ -113,6 +113,12 @@ impl Shards {
         self.stores.get(&id.shard).is_some_and(arrives) && (id.epoch == self.epoch() || accepts_any)
     }
 
+    /// Whether a part of an arriving shard has been applied.
+    pub(super) fn has_part(&self, part: &SnapshotChunk<Move>) -> bool {
+        let status = self.stores.get(&part.id.shard).map(|store| &store.status);
+        matches!(status, Some(Status::Arriving(parts)) if parts.contains(&part.offset))
+    }
+
     fn run(&mut self, proposal: &Proposal, cx: &Cx<'_, Shards>) -> Result<Reply, RpcError> {
         let (group, epoch) = (self.group, self.epoch());
         let shard = self.configuration.shard(proposal.command.key());
@@ -215,7 +221,13 @@ impl StateMachine for Shards {
     type Chunk = Chunk;
 
     fn hash(command: &Command, hasher: Hasher) -> Hasher {
-        hasher.text(&serde_json::to_string(command).expect("a command is plain data"))
+        match command {
+            // A frozen shard always has the same parts, so their numbers identify them.
+            Command::Receive(SnapshotChunk { id, offset, .. }) => {
+                hasher.number(id.shard.0.into()).number(id.epoch.0).number(*offset as u64)
+            }
+            _ => hasher.text(&serde_json::to_string(command).expect("a command is plain data")),
+        }
     }
 
     fn run(&mut self, command: &Command, cx: &Cx<'_, Shards>) -> Result<Reply, RpcError> {
