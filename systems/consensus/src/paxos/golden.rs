@@ -113,17 +113,35 @@ fn a_new_leader_fetches_slots_that_are_discarded() {
 }
 
 #[test]
+fn requests_that_find_a_busy_leader_share_their_messages() {
+    let mut cluster = cluster(3, &[], &[]);
+    cluster.fire(1, Timer::Election);
+    cluster.deliver_all();
+    for _ in 0..20 {
+        cluster.request(1, READ);
+    }
+    cluster.deliver_all();
+    let transcript = cluster.transcript(&[]);
+    assert_eq!(transcript.matches("n1 replies").count(), 20, "{transcript}");
+    assert_eq!(transcript.matches("n1 -> n2: Accept {").count(), 5, "{transcript}");
+}
+
+#[test]
 fn a_promise_has_parts_that_fit_into_messages() {
     let mut cluster = cluster(3, &[], &[("snapshot-every", 0), ("window", 200)]);
     cluster.fire(1, Timer::Election);
     cluster.deliver_among(&[1, 2, 3]);
-    // n2 accepts all these values, and no node learns of it.
     for value in 1..=150 {
         cluster.request(1, &format!(r#"{{"type":"write","key":"x","value":{value}}}"#));
-        cluster
-            .deliver(|from, to, message| (from, to) == (1, 2) && matches!(message, Message::Accept { .. }));
-        cluster.drop_messages(|_, _, _| true);
     }
+    // The first value is chosen, which lets the leader propose those that wait. n2 accepts all of them, and
+    // no node learns of it.
+    cluster.deliver(|from, to, message| match message {
+        Message::Accept { .. } => (from, to) == (1, 2),
+        Message::Accepted { first, .. } => (from, to, first.0) == (2, 1, 1),
+        _ => false,
+    });
+    cluster.drop_messages(|_, _, _| true);
     cluster.crash(1);
     for _ in 0..2 {
         cluster.fire(3, Timer::Election);

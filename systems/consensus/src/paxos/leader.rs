@@ -26,6 +26,10 @@ const MAX_WAITING: usize = 4096;
 /// queue never shrinks and every answer comes too late.
 const MAX_QUEUED_WINDOWS: usize = 4;
 
+/// While this many slots are open, new requests wait, and then share their messages. A proposal takes a
+/// message between each pair of nodes, however many values it has.
+const BATCHES_FROM: usize = 4;
+
 /// Maximum number of slots that are repeated to one acceptor at a time.
 const MAX_REPEATED: usize = 256;
 
@@ -173,6 +177,9 @@ impl PaxosNode {
     pub(super) fn propose_queued(&mut self, cx: &mut Cx<'_>) {
         let origin = self.proposer.ballot;
         let Role::Leading(leadership) = &mut self.proposer.role else { return };
+        if leadership.open.len() >= BATCHES_FROM {
+            return;
+        }
         let room = self.config.window.saturating_sub(leadership.open.len()).min(leadership.queue.len());
         let mut values = Vec::new();
         for (slot, (ticket, request)) in (leadership.next.0..).zip(leadership.queue.drain(..room)) {

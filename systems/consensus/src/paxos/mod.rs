@@ -25,8 +25,8 @@
 //!
 //! For each slot that the promises of a quorum report, the new leader proposes the value that was accepted in
 //! the highest ballot. It fills the gaps between these slots with no-ops, and uses the following slots for
-//! the requests of clients, including reads. A repeated command runs once, as in [Raft](crate::raft).
-//! `leader.rs`
+//! the requests of clients, including reads. Under load, it proposes them in batches. A repeated command runs
+//! once, as in [Raft](crate::raft). `leader.rs`
 //!
 //! The leader's heartbeats say up to which slot values are chosen, so a node can ask for a value that it has
 //! missed. From time to time a node persists a snapshot of its state, and discards old values and its
