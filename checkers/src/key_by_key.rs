@@ -9,7 +9,7 @@ use rashomon_histories::memory::event_bytes;
 use rustc_hash::FxHashMap;
 
 use crate::anomalies::position;
-use crate::archive::Archive;
+use crate::archive::{Archive, EventRanges};
 use crate::recorder::{Recorder, RecorderStream, map_bytes};
 use crate::sort::OrderBy;
 use crate::undecided::Undecided;
@@ -18,10 +18,19 @@ use crate::{Budget, Checker, StreamingChecker};
 /// Complete keys are checked once their events take this much memory, or a quarter of the budget.
 const BATCH_BYTES: usize = 16 << 20;
 
+/// A key has retired if it gets no operation for this many events.
+const RETIRED_AFTER: u64 = 10_000;
+
+/// Late operations lie in the last of this many equal parts of a history.
+const LAST_PART: u64 = 10;
+
 /// A checker for long histories whose keys are independent objects.
 ///
 /// It reads a history twice. The first pass counts the operations of each key. The second pass runs the inner
 /// checker on a key once all its operations are read. So only keys in concurrent use take memory.
+///
+/// A run ends with reads of keys that retired long before. Such *late* operations are fetched ahead of the
+/// second pass, so that no key has to stay in memory for them.
 ///
 /// Of the events of the nemesis, the inner checker gets only the [first and the last](fault_span).
 pub struct KeyByKey<'c>(pub &'c dyn Checker);
@@ -36,17 +45,40 @@ impl Checker for KeyByKey<'_> {
     }
 
     fn streaming(&self) -> Option<Box<dyn StreamingChecker + '_>> {
-        let counts = Counts { checker: self.0, operations: FxHashMap::default(), faults: Vec::new() };
+        let counts = Counts { checker: self.0, keys: FxHashMap::default(), faults: Vec::new() };
         Some(Box::new(RecorderStream::new(Box::new(counts))))
     }
 }
 
 struct Counts<'c> {
     checker: &'c dyn Checker,
-    /// The number of operations on each key.
-    operations: FxHashMap<Option<String>, u32>,
+    keys: FxHashMap<Option<String>, KeyUse>,
     /// The first and the latest event of the nemesis.
     faults: Vec<Op>,
+}
+
+/// When a key is used. Operations are identified by the indices of their invocations.
+struct KeyUse {
+    operations: u32,
+    last: u64,
+    /// The first operation after the key had retired, and the number of those before it.
+    returns: Option<(u64, u32)>,
+}
+
+impl KeyUse {
+    fn add(&mut self, index: u64) {
+        if index - self.last >= RETIRED_AFTER && self.late().is_none() {
+            self.returns = Some((index, self.operations));
+        }
+        (self.operations, self.last) = (self.operations + 1, index);
+    }
+
+    /// The first and the last of its late operations. They stay in memory from the start of the second pass,
+    /// which is worth it only if they are a small part of all.
+    fn late(&self) -> Option<(u64, u64)> {
+        let (first, earlier) = self.returns?;
+        (self.operations - earlier <= earlier / 3).then_some((first, self.last))
+    }
 }
 
 /// The first and the last event of the nemesis. A checker of independent keys may ask when the faults began
@@ -67,9 +99,10 @@ impl Recorder for Counts<'_> {
     }
 
     fn invoke(&mut self, invoke: &Op) -> usize {
-        match self.operations.get_mut(&invoke.key) {
-            Some(count) => *count += 1,
-            None => drop(self.operations.insert(invoke.key.clone(), 1)),
+        if let Some(key) = self.keys.get_mut(&invoke.key) {
+            key.add(invoke.index);
+        } else {
+            self.keys.insert(invoke.key.clone(), KeyUse { operations: 1, last: invoke.index, returns: None });
         }
         0
     }
@@ -79,35 +112,45 @@ impl Recorder for Counts<'_> {
     }
 
     fn bytes(&self) -> usize {
-        map_bytes::<(Option<String>, u32)>(self.operations.len())
+        map_bytes::<(Option<String>, KeyUse)>(self.keys.len())
     }
 
     fn check(self: Box<Self>, archive: &dyn Archive, budget: &Budget<'_>) -> Result<Verdict, Undecided> {
         let mut bytes = self.bytes();
-        let Counts { checker, mut operations, faults } = *self;
+        let Counts { checker, mut keys, faults } = *self;
+        // Keys that return all along would fill the memory with their late operations.
+        let end = keys.values().map(|key| key.last).max().unwrap_or(0);
+        for key in keys.values_mut() {
+            key.returns.take_if(|(first, _)| *first < end - end / LAST_PART);
+        }
         let mut parts = Parts { faults, ..Parts::new(checker, budget) };
-        let mut open: FxHashMap<Option<String>, Vec<Op>> = FxHashMap::default();
-        let read = archive.for_each(&mut |pair| {
-            let key = &pair.invoke.key;
-            let Some(left) = operations.get_mut(key).filter(|_| !parts.is_decided()) else { return };
-            *left -= 1;
+        let mut open: FxHashMap<&Option<String>, (u32, Vec<Op>)> = FxHashMap::default();
+        let mut take = |pair: &Pair<'_>, wants_late: bool| {
+            let Some((name, key)) = keys.get_key_value(&pair.invoke.key) else { return };
+            let is_late = key.late().is_some_and(|(first, _)| first <= pair.invoke.index);
+            if is_late != wants_late || parts.is_decided() {
+                return;
+            }
             parts.operations += 1;
-            let events = open.entry(key.clone()).or_default();
+            let (operations, events) = open.entry(name).or_default();
+            *operations += 1;
             for event in [Some(pair.invoke), pair.completion].into_iter().flatten().cloned() {
                 bytes += event_bytes(&event);
                 events.push(event);
             }
             if let Err(reason) = budget.check(parts.operations, bytes) {
                 parts.verdicts.push(reason.verdict(checker.name()));
-            } else if *left == 0 {
-                operations.remove(key);
-                let events = open.remove(key).unwrap_or_default();
+            } else if *operations == key.operations {
+                let (_, events) = open.remove(name).unwrap_or_default();
                 let size = events.iter().map(event_bytes).sum();
                 bytes -= size;
                 parts.add(events, size);
             }
-        });
-        read.map_err(|error| format!("cannot read the history again: {error}"))?;
+        };
+        let late = EventRanges::union(keys.values().filter_map(KeyUse::late).collect());
+        (archive.for_each_in(&late, &mut |pair| take(pair, true)))
+            .and_then(|()| archive.for_each(&mut |pair| take(pair, false)))
+            .map_err(|error| format!("cannot read the history again: {error}"))?;
         Ok(parts.verdict())
     }
 }
@@ -293,6 +336,48 @@ mod tests {
         };
         let verdict = checked("register", &read(read(history(200_007), 7), 8));
         assert_eq!(verdict.anomalies[0].key.as_deref(), Some("7"));
+    }
+
+    /// Checks operations on registers, each with its key, name and value, in this many bytes of memory.
+    fn verdict_within(bytes: usize, operations: impl Iterator<Item = (u64, &'static str, u64)>) -> Verdict {
+        let events = operations.flat_map(|operation| [("invoke", operation), ("ok", operation)]);
+        let mut text = format!("{}\n", rashomon_core::history::HEADER);
+        for (index, (kind, (key, f, value))) in events.enumerate() {
+            let value = ((kind, f) != ("invoke", "read")).then_some(value);
+            let event = serde_json::json!({
+                "index": index, "time": index, "type": kind, "process": 0, "f": f, "value": value,
+                "key": key.to_string(),
+            });
+            text += &(event.to_string() + "\n");
+        }
+        let checker = find("register").expect("it exists").checker(None);
+        let budget = Budget::new(bytes, &|| false);
+        check_stream(&text.as_bytes(), Format::Jsonl, &KeyByKey(checker.as_ref()), &budget)
+            .unwrap()
+            .unwrap()
+            .verdict
+    }
+
+    #[test]
+    fn retired_keys_do_not_stay_in_memory_for_the_final_reads() {
+        for (last, valid) in [(100, Validity::Valid), (99, Validity::Invalid)] {
+            let writes = (0..500).flat_map(|key| (1..=100).map(move |value| (key, "write", value)));
+            let reads = (0..500).map(|key| (key, "read", if key == 7 { last } else { 100 }));
+            // All events would take 30 MB.
+            let verdict = verdict_within(8 << 20, writes.chain(reads));
+            assert_eq!(verdict.valid, valid, "{}", verdict.summary);
+        }
+    }
+
+    #[test]
+    fn keys_that_return_all_along_are_not_fetched_ahead() {
+        const DELAY: u64 = RETIRED_AFTER / 8 + 1;
+        let of_key = |key: u64| {
+            let read = key.checked_sub(DELAY).map(|earlier| (earlier, "read", 3));
+            (1..=3).map(move |value| (key, "write", value)).chain(read)
+        };
+        // All reads would take 18 MB.
+        assert_eq!(verdict_within(12 << 20, (0..30_000).flat_map(of_key)).valid, Validity::Valid);
     }
 
     #[test]

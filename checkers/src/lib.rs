@@ -30,6 +30,7 @@ mod checker;
 mod anomalies;
 mod cycle;
 mod describe;
+mod all_of;
 mod key_by_key;
 mod nemesis;
 mod findings;
@@ -60,6 +61,7 @@ mod stream;
 
 use rashomon_histories::{archive, named_enum, scan};
 
+pub use all_of::AllOf;
 pub use budget::Budget;
 pub use check::{CheckError, Question, assumptions, check, checker_for, suggest_initial};
 pub use checker::{Checker, ReadBatches, StreamingChecker};

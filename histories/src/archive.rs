@@ -49,14 +49,18 @@ pub struct EventRanges {
 impl EventRanges {
     /// For each of the events, a range from `margin` events before it to `margin` events after it.
     pub fn around(events: impl IntoIterator<Item = u64>, margin: u64) -> EventRanges {
-        let mut events: Vec<u64> = events.into_iter().collect();
-        events.sort_unstable();
+        let range = |event: u64| (event.saturating_sub(margin), event.saturating_add(margin));
+        EventRanges::union(events.into_iter().map(range).collect())
+    }
+
+    /// The events of all these ranges. Each is given by its first and its last event.
+    pub fn union(mut ranges: Vec<(u64, u64)>) -> EventRanges {
+        ranges.sort_unstable();
         let mut list: Vec<(u64, u64)> = Vec::new();
-        for event in events {
-            let (first, end) = (event.saturating_sub(margin), event.saturating_add(margin));
+        for (first, last) in ranges {
             match list.last_mut() {
-                Some(before) if first <= before.1.saturating_add(1) => before.1 = end,
-                _ => list.push((first, end)),
+                Some(before) if first <= before.1.saturating_add(1) => before.1 = last.max(before.1),
+                _ => list.push((first, last)),
             }
         }
         EventRanges { list }

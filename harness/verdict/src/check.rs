@@ -12,7 +12,7 @@ use std::time::{Duration, Instant};
 use rashomon_checkers::durability::Durability;
 use rashomon_checkers::formats::{Format, HistorySource, Reading, read_within};
 use rashomon_checkers::registry::{ExternalChecker, find, is_builtin};
-use rashomon_checkers::{Budget, Checker, KeyByKey, check_stream, excerpt, out_of_memory};
+use rashomon_checkers::{AllOf, Budget, Checker, KeyByKey, check_stream, excerpt, out_of_memory};
 use rashomon_core::figure::Figures;
 use rashomon_core::{Class, History, HistoryError, Validity, Verdict};
 use rashomon_results::{RunFolder, StoreError};
@@ -222,7 +222,7 @@ pub fn is_by_key(checker: &str) -> bool {
     find(checker).is_some_and(|entry| entry.is_by_key)
 }
 
-/// The time limit grows by one second per this many bytes of history.
+/// For each checker, the time limit grows by one second per this many bytes of history.
 const BYTES_PER_SECOND: u64 = 10 << 20;
 
 /// Streams a history from a file through the run's checkers, in several passes. Returns their verdicts, and
@@ -234,7 +234,11 @@ fn ask_file(
     file: &HistoryFile,
     limits: Limits,
 ) -> Result<(Vec<Verdict>, History), HistoryError> {
-    let end = Instant::now() + limits.time + Duration::from_secs(file.size / BYTES_PER_SECOND);
+    let names = &facts.rules.checkers;
+    let time = limits.time + Duration::from_secs(names.len() as u64 * file.size / BYTES_PER_SECOND);
+    let all_passed = ask_together(own, facts, file, Limits { time, ..limits });
+    // The checkers get their whole time again, since one of them may have used it up for the others.
+    let end = Instant::now() + time;
     let expired = || Instant::now() >= end;
     let mut shown = History::default();
     let mut stream = |checker: &dyn Checker, budget: Budget<'_>| -> Result<Verdict, HistoryError> {
@@ -252,9 +256,12 @@ fn ask_file(
         Ok(verdict)
     };
     let mut verdicts = Vec::new();
-    for name in &facts.rules.checkers {
+    for name in names {
         let budget = Budget::new(limits.bytes, &expired);
         verdicts.push(match checker(name, own, facts) {
+            Some(checker) if let Some(passed) = all_passed.as_ref().filter(|_| is_by_key(name)) => {
+                Verdict { checker: checker.name().to_owned(), ..passed.clone() }
+            }
             Some(checker) if is_by_key(name) => stream(&KeyByKey(checker.as_ref()), budget)?,
             Some(checker) => stream(checker.as_ref(), budget)?,
             None => stored_result(name, facts),
@@ -264,6 +271,28 @@ fn ask_file(
         verdicts.push(stream(checker, Budget::new(limits.bytes, &|| false))?);
     }
     Ok((verdicts, shown))
+}
+
+/// Runs several checkers of independent keys in the same passes over a file, and returns the verdict if all
+/// are valid. Otherwise each must give its own verdict, which also reports an error or a panic.
+fn ask_together(
+    own: &[ExternalChecker],
+    facts: &Facts,
+    file: &HistoryFile,
+    limits: Limits,
+) -> Option<Verdict> {
+    let names = facts.rules.checkers.iter().filter(|name| is_by_key(name));
+    let all = AllOf(names.filter_map(|name| checker(name, own, facts)).collect());
+    if all.0.len() < 2 {
+        return None;
+    }
+    let end = Instant::now() + limits.time;
+    let expired = || Instant::now() >= end;
+    let budget = Budget::new(limits.bytes, &expired).with_workers(&Threads);
+    let result =
+        catch_unwind(AssertUnwindSafe(|| check_stream(file, Format::Jsonl, &KeyByKey(&all), &budget)));
+    let Ok(Ok(Some(streamed))) = result else { return None };
+    (streamed.verdict.valid == Validity::Valid).then_some(streamed.verdict)
 }
 
 /// Runs a checker that needs all of a history in memory, such as one that a user has written. Returns its
@@ -480,6 +509,30 @@ mod tests {
             let file = HistoryFile { path: temporary.path().to_owned(), size: megabytes << 20 };
             let limits = Limits { time: Duration::from_secs(seconds), ..Limits::default() };
             assert_eq!(ask_file(&own, &facts, None, &file, limits).unwrap().0[0].valid, valid);
+        }
+    }
+
+    #[test]
+    fn checkers_of_keys_that_share_their_passes_keep_their_own_verdicts() {
+        let mut facts = Facts::default();
+        facts.rules.checkers = ["counter", "linearizable-counter"].map(str::to_owned).into();
+        // Two additions are open, so each read is within its bounds. But a counter cannot fall.
+        for (second_read, linearizable) in [(2, Validity::Valid), (0, Validity::Invalid)] {
+            let history = rashomon_checkers::notation::history(&format!(
+                "0 invoke add 1\n1 invoke add 1\n2 invoke read\n2 ok read 1\n2 invoke read\n2 ok read {second_read}\n\
+                 0 ok add 1\n1 ok add 1\n2 invoke read\n2 ok read 2"
+            ));
+            let events = history.ops().iter().map(|op| serde_json::to_string(op).unwrap() + "\n");
+            let file = tempfile::NamedTempFile::new().unwrap();
+            std::fs::write(
+                &file,
+                format!("{}\n{}", rashomon_core::history::HEADER, events.collect::<String>()),
+            )
+            .unwrap();
+            let history = HistoryFile::longer_than(0, file.path().to_owned()).unwrap();
+            let (verdicts, _) = ask_file(&[], &facts, None, &history, Limits::default()).unwrap();
+            let rows: Vec<_> = verdicts.iter().map(|row| (row.checker.as_str(), row.valid)).collect();
+            assert_eq!(rows, [("counter", Validity::Valid), ("linearizable-counter", linearizable)]);
         }
     }
 

@@ -56,7 +56,9 @@ pub(crate) fn settle(
         // Refusing to serve from a damaged file is correct, so that case stays unknown.
         (tolerance, Some(fault)) if passes && (hangs || tolerance != ToleranceRule::DamagedFile) => {
             violation(
-                format!("The system does not recover from `{fault}`: a control run passes without that fault"),
+                format!(
+                    "The system does not recover from `{fault}`: a control run passes without that fault"
+                ),
                 Some(fault),
             )
         }
