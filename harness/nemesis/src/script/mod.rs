@@ -1,5 +1,7 @@
 //! Scripted faults: each step waits for its own trigger.
 
+mod steps;
+
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
@@ -11,10 +13,11 @@ use rashomon_plan::{PlannedTime, ProbeMatch, Script, ScriptStep, is_first_start}
 use super::names::Names;
 use super::strategy::PlannedStep;
 use super::{Attempt, FaultCommand, LEADER_POLL, Observation, POINT_WAIT, Seen, Strategy, planned};
+use steps::{State, Steps};
 
 #[derive(Debug)]
 pub(super) struct ScriptedFaults {
-    steps: Vec<(ScriptStep, State)>,
+    steps: Steps,
     /// The names of the steps that have been injected.
     injected: BTreeSet<String>,
     /// The positions of the steps that are due and wait for a leader.
@@ -41,25 +44,10 @@ pub(super) struct ScriptedFaults {
     deviations: Vec<String>,
 }
 
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum State {
-    /// The step waits for earlier steps, or for its trigger.
-    Waiting,
-    /// The step has been triggered and is injected at this time.
-    Armed { at: Time, source: Option<NodeId> },
-    /// The step waits for its crash point.
-    Watching,
-    /// The fault of the step is active. If it has a duration, it is healed at `until`.
-    Active { id: FaultId, until: Option<Time> },
-    /// The step is done.
-    Done,
-}
-
 impl ScriptedFaults {
     pub(super) fn new(script: &Script) -> ScriptedFaults {
-        let steps = script.steps.iter().map(|step| (step.clone(), State::Waiting)).collect();
         let mut faults = ScriptedFaults {
-            steps,
+            steps: Steps::new(&script.steps),
             injected: BTreeSet::new(),
             without_leader: BTreeSet::new(),
             fired: BTreeSet::new(),
@@ -75,10 +63,10 @@ impl ScriptedFaults {
             planned: Vec::new(),
             deviations: Vec::new(),
         };
-        for (position, (step, state)) in faults.steps.iter_mut().enumerate() {
+        for (position, step) in script.steps.iter().enumerate() {
             // The interpreter injects crashes during the first start itself, before the clients begin.
             if is_first_start(step.point.as_ref()) {
-                *state = State::Done;
+                faults.steps.set(position, State::Done);
                 faults.fired.insert(position);
                 faults.injected.extend(step.name.clone());
             }
@@ -87,33 +75,33 @@ impl ScriptedFaults {
         faults
     }
 
+    /// The positions of the steps that wait only for their trigger, if it `has_come`.
+    fn triggered(&self, has_come: impl Fn(&ScriptStep) -> bool) -> Vec<usize> {
+        let is_ready = |step: &ScriptStep| step.once_after.iter().all(|name| self.injected.contains(name));
+        let triggered = self.steps.waiting().filter(|(_, step)| has_come(step) && is_ready(step));
+        triggered.map(|(position, _)| position).collect()
+    }
+
     /// Triggers the steps that wait only for a time.
     fn arm(&mut self, now: Time) {
-        for (position, (step, state)) in self.steps.iter_mut().enumerate() {
-            let ready =
-                *state == State::Waiting && step.once_after.iter().all(|name| self.injected.contains(name));
-            if ready && step.on.is_none() {
-                let trigger = step.at.map_or(now, |at| (Time::ZERO + at).max(now));
-                *state = State::Armed { at: trigger + step.after, source: None };
-                let planned = step.at.unwrap_or(now.since(Time::ZERO) + self.postponed);
-                self.planned_starts.insert(position, planned.saturating_add(step.after));
-            }
+        for position in self.triggered(|step| step.on.is_none()) {
+            let ScriptStep { at, after, .. } = self.steps[position].0;
+            let trigger = at.map_or(now, |at| (Time::ZERO + at).max(now));
+            self.steps.set(position, State::Armed { at: trigger + after, source: None });
+            let planned = at.unwrap_or(now.since(Time::ZERO) + self.postponed);
+            self.planned_starts.insert(position, planned.saturating_add(after));
         }
     }
 
     fn observe_probe(&mut self, now: Time, node: NodeId, probe: &AnyProbe) {
-        let waits = |(step, state): &(ScriptStep, State)| *state == State::Waiting && step.on.is_some();
-        if !self.steps.iter().any(waits) {
+        if self.steps.waiting().all(|(_, step)| step.on.is_none()) {
             return;
         }
         let probe = &probe.record();
-        for (position, (step, state)) in self.steps.iter_mut().enumerate() {
-            let ready =
-                *state == State::Waiting && step.once_after.iter().all(|name| self.injected.contains(name));
-            if ready && step.on.as_ref().is_some_and(|on| matches(on, node, probe)) {
-                *state = State::Armed { at: now + step.after, source: Some(node) };
-                self.planned_starts.insert(position, (now + step.after).since(Time::ZERO) + self.postponed);
-            }
+        for position in self.triggered(|step| step.on.as_ref().is_some_and(|on| matches(on, node, probe))) {
+            let at = now + self.steps[position].0.after;
+            self.steps.set(position, State::Armed { at, source: Some(node) });
+            self.planned_starts.insert(position, at.since(Time::ZERO) + self.postponed);
         }
     }
 
@@ -127,7 +115,7 @@ impl ScriptedFaults {
                 "a step has a breakpoint although it does not wait for a point"
             );
             // Time zero puts this crash before all other due steps, whose commands would release the node.
-            self.steps[*position].1 = State::Armed { at: Time::ZERO, source: Some(node) };
+            self.steps.set(*position, State::Armed { at: Time::ZERO, source: Some(node) });
             self.waits.entry(*position).and_modify(|(_, until)| *until = now.min(*until));
         }
     }
@@ -139,27 +127,22 @@ impl ScriptedFaults {
 
     /// The step that has been due for longest.
     fn next_due_step(&self, now: Time) -> Option<usize> {
-        self.steps
-            .iter()
-            .enumerate()
-            .filter_map(|(position, (_, state))| match state {
-                State::Armed { at, .. } | State::Active { until: Some(at), .. } => Some((*at, position)),
-                State::Active { until: None, .. } | State::Waiting | State::Watching | State::Done => None,
-            })
-            .filter(|(at, _)| *at <= now)
-            .min()
-            .map(|(_, position)| position)
+        self.steps.due().next().filter(|(at, _)| *at <= now).map(|(_, position)| position)
     }
 
     /// Heals the steps with these names, which should end at the time `end`.
     fn heal(&mut self, names: &[String], end: Option<Duration>, commands: &mut Vec<FaultCommand>) {
-        for (position, (step, state)) in self.steps.iter_mut().enumerate() {
+        if names.is_empty() {
+            return;
+        }
+        for position in 0..self.steps.len() {
+            let (step, state) = &self.steps[position];
             if !step.name.as_ref().is_some_and(|name| names.contains(name)) {
                 continue;
             }
             if let State::Active { id, .. } = *state {
                 commands.push(FaultCommand::Heal { id });
-                *state = State::Done;
+                self.steps.set(position, State::Done);
                 self.planned.retain(|(own, time)| *own != id || !matches!(time, PlannedTime::Length(_)));
                 self.planned.extend(end.map(|time| (id, PlannedTime::End(time))));
             } else if !self.fired.contains(&position)
@@ -250,14 +233,7 @@ impl Strategy for ScriptedFaults {
     }
 
     fn next_due(&self) -> Option<Time> {
-        self.steps
-            .iter()
-            .filter_map(|(_, state)| match state {
-                State::Armed { at, .. } => Some(*at),
-                State::Active { until, .. } => *until,
-                State::Waiting | State::Watching | State::Done => None,
-            })
-            .min()
+        self.steps.due().next().map(|(at, _)| at)
     }
 
     fn due(&mut self, now: Time, cluster: &Cluster<'_>, rng: &mut Rng) -> Vec<FaultCommand> {
@@ -268,7 +244,7 @@ impl Strategy for ScriptedFaults {
             match state {
                 State::Active { id, .. } => {
                     commands.push(FaultCommand::Heal { id });
-                    self.steps[position].1 = if step.repeat { State::Waiting } else { State::Done };
+                    self.steps.set(position, if step.repeat { State::Waiting } else { State::Done });
                     self.arm(now);
                 }
                 State::Armed { source, .. }
@@ -277,12 +253,12 @@ impl Strategy for ScriptedFaults {
                         && (step.leader_as.is_some() || step.fault.iter().any(Fault::needs_leader)) =>
                 {
                     self.without_leader.insert(position);
-                    self.steps[position].1 = State::Armed { at: now + LEADER_POLL, source };
+                    self.steps.set(position, State::Armed { at: now + LEADER_POLL, source });
                 }
                 State::Armed { source, .. } => {
                     self.without_leader.remove(&position);
                     let state = self.inject(position, source, now, cluster, rng, &mut commands);
-                    self.steps[position].1 = state;
+                    self.steps.set(position, state);
                     if state == State::Watching {
                         continue;
                     }
@@ -306,13 +282,13 @@ impl Strategy for ScriptedFaults {
 
     fn next_step(&self) -> Option<PlannedStep> {
         // A crash at a point has no time, and a step that repeats could postpone the end of the run forever.
-        let steps = self.steps.iter().enumerate();
-        let timed =
-            steps.filter(|(position, (step, _))| !step.repeat && !self.attempts.contains_key(position));
-        let planned = timed.filter_map(|(_, (step, state))| match *state {
-            State::Armed { at, .. } => Some(PlannedStep { at, injects: step.fault.is_some() }),
-            State::Active { until, .. } => until.map(|at| PlannedStep { at, injects: false }),
-            State::Waiting | State::Watching | State::Done => None,
+        let is_timed =
+            |position: usize| !self.steps[position].0.repeat && !self.attempts.contains_key(&position);
+        let mut timed = self.steps.due().filter(|(_, position)| is_timed(*position)).peekable();
+        let (first, _) = *timed.peek()?;
+        let planned = timed.take_while(|(at, _)| *at == first).map(|(at, position)| {
+            let (step, state) = &self.steps[position];
+            PlannedStep { at, injects: step.fault.is_some() && matches!(state, State::Armed { .. }) }
         });
         planned.min()
     }
