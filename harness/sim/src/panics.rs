@@ -18,9 +18,9 @@ thread_local! {
 pub fn catch<T>(code: impl FnOnce() -> T) -> Result<T, String> {
     static HOOK: Once = Once::new();
     HOOK.call_once(install_hook);
-    IS_CATCHING.set(true);
+    let was_catching = IS_CATCHING.replace(true);
     let result = panic::catch_unwind(AssertUnwindSafe(code));
-    IS_CATCHING.set(false);
+    IS_CATCHING.replace(was_catching);
     result.map_err(|panic| {
         let formatted = panic.downcast_ref::<String>().map(String::as_str);
         let message = formatted.or_else(|| panic.downcast_ref::<&str>().copied()).unwrap_or("no message");

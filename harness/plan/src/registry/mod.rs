@@ -106,13 +106,17 @@ pub fn files() -> impl Iterator<Item = (&'static str, &'static str)> {
 
 /// Every workload, external ones first.
 pub fn workloads() -> Vec<WorkloadInfo> {
+    listed_workloads().copied().collect()
+}
+
+fn listed_workloads() -> impl Iterator<Item = &'static WorkloadInfo> {
     let external = EXTENSIONS.get().into_iter().flat_map(|extensions| &extensions.workloads);
-    external.chain(rashomon_workloads::all()).copied().collect()
+    external.chain(rashomon_workloads::all())
 }
 
 /// The workload of that name.
 pub fn workload(name: &str) -> Option<WorkloadInfo> {
-    workloads().into_iter().chain([NoClients::INFO]).find(|info| info.name == name)
+    listed_workloads().chain([&NoClients::INFO]).find(|info| info.name == name).copied()
 }
 
 /// Whether a checker has that name, among `own` or in the registry.

@@ -42,7 +42,8 @@ pub(super) fn check_value_size(program: &Program) -> Result<(), ProgramError> {
 
 /// The sizes of values, if the program has them and they apply to the workload.
 pub(super) fn value_size<'a>(program: &'a Program, workload: &str) -> Option<&'a ValueSize> {
-    values_per_reply(program, workload).and(Some(&program.value_size.as_ref()?.0))
+    let size = &program.value_size.as_ref()?.0;
+    values_per_reply(program, workload).map(|_| size)
 }
 
 /// A note if the program's `value-size` is only for its other workloads.
