@@ -81,7 +81,7 @@ impl Journal {
 const PAGE: usize = 64;
 /// A server names all its replicas within this many heartbeats. Otherwise a master that has restarted would
 /// need ever longer to learn them.
-const HEARTBEATS_PER_REPORT: usize = 10;
+const HEARTBEATS_PER_REPORT: usize = 30;
 
 /// Returns the next pages of replicas to report in a heartbeat, at least one. `reported` is the cursor: the
 /// last replica of the previous page. After the last page, the reports start over.
@@ -108,7 +108,7 @@ mod tests {
 
     #[test]
     fn a_few_heartbeats_name_every_replica() {
-        for count in [0, 1, 64, 639, 640, 20_000] {
+        for count in [0, 1, 64, 1919, 1920, 20_000] {
             let replicas: BTreeMap<usize, ()> = (0..count).map(|name| (name, ())).collect();
             let mut cursor = None;
             let pages = (0..HEARTBEATS_PER_REPORT).flat_map(|_| next_report(&replicas, &mut cursor, |()| ()));

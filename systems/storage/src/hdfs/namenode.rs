@@ -23,8 +23,10 @@ use crate::servers::Journal;
 const MAX_BLOCKS: usize = 64;
 /// Maximum number of replicas of a block that are listed for a reader, to keep the message small.
 const MAX_LOCATED: usize = 16;
-/// Maximum number of blocks that get another replica at a time.
+/// This many blocks get another replica at a time, or more if [`REPLICATION_ROUNDS`] needs that.
 const COPIED_AT_ONCE: usize = 64;
+/// The number of rounds in which every block can get another replica, however many blocks there are.
+const REPLICATION_ROUNDS: usize = 32;
 
 /// The NameNode.
 #[derive(Debug)]
@@ -286,7 +288,8 @@ impl NameNode {
         let lacks_replicas = |(_, block): &(&BlockId, &Block)| {
             !block.is_open && (1..self.config.copies.min(self.alive.len())).contains(&block.replicas.len())
         };
-        for (block, state) in self.blocks.iter().filter(lacks_replicas).take(cx.limit(COPIED_AT_ONCE, 8)) {
+        let at_once = cx.limit(COPIED_AT_ONCE, 8).max(self.blocks.len() / REPLICATION_ROUNDS);
+        for (block, state) in self.blocks.iter().filter(lacks_replicas).take(at_once) {
             let from = state.replicas.iter().choose(cx.rng());
             let to = self.alive.difference(&state.replicas).choose(cx.rng());
             if let (Some(from), Some(to)) = (from, to) {
