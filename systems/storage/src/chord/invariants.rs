@@ -271,8 +271,8 @@ fn durable_sets() -> Invariant<Probe> {
 }
 
 /// Checks that a node finishes leaving only when members have confirmed its copies since it left the ring.
-/// Otherwise two nodes may each rely on the other one. Lost probes do no harm: a node that restarts begins its
-/// handover again.
+/// Otherwise two nodes may each rely on the other one. Lost probes do no harm: a node that restarts begins
+/// its handover again.
 fn stays_responsible() -> Invariant<Probe> {
     /// The latest handover of a node, with the segments and versions that were confirmed in it.
     type Handover = (Option<HandoverId>, BTreeSet<(NodeId, usize)>);
