@@ -109,10 +109,11 @@ mod tests {
     #[test]
     fn a_few_heartbeats_name_every_replica() {
         for count in [0, 1, 64, 1919, 1920, 20_000] {
-            let replicas: BTreeMap<usize, ()> = (0..count).map(|name| (name, ())).collect();
+            let replicas: BTreeMap<usize, u8> = (0..count).map(|name| (name, 1)).collect();
             let mut cursor = None;
-            let pages = (0..HEARTBEATS_PER_REPORT).flat_map(|_| next_report(&replicas, &mut cursor, |()| ()));
-            let pages: Vec<Vec<(usize, ())>> = pages.collect();
+            let pages =
+                (0..HEARTBEATS_PER_REPORT).flat_map(|_| next_report(&replicas, &mut cursor, u8::clone));
+            let pages: Vec<Vec<(usize, u8)>> = pages.collect();
             assert!(pages.len() >= HEARTBEATS_PER_REPORT && pages.iter().all(|page| page.len() <= PAGE));
             assert_eq!(pages.into_iter().flatten().collect::<BTreeSet<_>>().len(), count);
         }
