@@ -205,7 +205,8 @@ impl RunInfo {
     pub fn timed(self, elapsed: Duration) -> RunInfo {
         let started = SystemTime::now() - elapsed;
         let started = Some(humantime::format_rfc3339_seconds(started).to_string());
-        RunInfo { started, seconds: (elapsed.as_secs_f64() * 1000.0).round() / 1000.0, ..self }
+        // Only the microseconds distinguish two quick runs that begin in the same second.
+        RunInfo { started, seconds: (elapsed.as_secs_f64() * 1e6).round() / 1e6, ..self }
     }
 }
 
