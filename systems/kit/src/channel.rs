@@ -34,10 +34,10 @@ impl<M: fmt::Debug> fmt::Debug for Frame<M> {
 
 /// Maximum number of out-of-order messages that are buffered.
 const WINDOW: u64 = 4096;
-/// Maximum number of messages that are repeated at a time.
+/// Number of messages that are repeated at a time while the other side confirms few.
 const REPEATED: usize = 64;
 /// Number of heartbeat intervals after which an unconfirmed message is sent again.
-const TIMEOUT_ROUNDS: u8 = 2;
+const TIMEOUT_ROUNDS: u64 = 2;
 
 /// One side of a channel.
 #[derive(Debug)]
@@ -45,9 +45,12 @@ pub struct Channel<M> {
     id: u64,
     key: u64,
     sent: u64,
-    /// The messages that the other side has not confirmed, each with its sequence number and its age in
-    /// heartbeat intervals.
-    unconfirmed: VecDeque<(u64, M, u8)>,
+    /// The messages that the other side has not confirmed, each with its sequence number and the round in
+    /// which it was first sent.
+    unconfirmed: VecDeque<(u64, M, u64)>,
+    /// The number of heartbeat intervals so far, and of the messages that were confirmed in the current one.
+    round: u64,
+    newly_confirmed: usize,
     received: u64,
     /// Messages that arrived out of order, by sequence number.
     early: BTreeMap<u64, M>,
@@ -61,7 +64,16 @@ impl<M: Clone> Channel<M> {
 
     /// The other side of a channel, with a new random key that is not 0.
     pub fn accept(id: u64, key: u64) -> Channel<M> {
-        Channel { id, key, sent: 0, unconfirmed: VecDeque::new(), received: 0, early: BTreeMap::new() }
+        Channel {
+            id,
+            key,
+            sent: 0,
+            unconfirmed: VecDeque::new(),
+            round: 0,
+            newly_confirmed: 0,
+            received: 0,
+            early: BTreeMap::new(),
+        }
     }
 
     /// The id of the channel, which is the same on both sides.
@@ -84,13 +96,15 @@ impl<M: Clone> Channel<M> {
     /// The next message, ready to be sent.
     pub fn send(&mut self, content: M) -> Frame<M> {
         self.sent += 1;
-        self.unconfirmed.push_back((self.sent, content.clone(), 0));
+        self.unconfirmed.push_back((self.sent, content.clone(), self.round));
         self.frame(self.sent, content)
     }
 
     /// Receives a frame, and returns the messages that can now be delivered in order.
     pub fn receive(&mut self, frame: Frame<M>) -> Vec<M> {
-        while self.unconfirmed.pop_front_if(|(number, ..)| *number <= frame.received).is_some() {}
+        while self.unconfirmed.pop_front_if(|(number, ..)| *number <= frame.received).is_some() {
+            self.newly_confirmed += 1;
+        }
         if frame.number > self.received && frame.number <= self.received + WINDOW {
             self.early.insert(frame.number, frame.content);
         }
@@ -103,15 +117,14 @@ impl<M: Clone> Channel<M> {
     }
 
     /// The messages to send again. Called once in each heartbeat interval.
+    ///
+    /// As in the slow start of TCP, it repeats twice as many as were just confirmed. So a long backlog drains
+    /// quickly, and a link that delivers nothing gets little.
     pub fn repeat(&mut self) -> Vec<Frame<M>> {
-        let mut overdue = Vec::new();
-        for (number, content, heartbeats) in self.unconfirmed.iter_mut().take(REPEATED) {
-            *heartbeats = heartbeats.saturating_add(1);
-            if *heartbeats > TIMEOUT_ROUNDS {
-                overdue.push((*number, content.clone()));
-            }
-        }
-        overdue.into_iter().map(|(number, content)| self.frame(number, content)).collect()
+        self.round += 1;
+        let most = REPEATED.max(2 * std::mem::take(&mut self.newly_confirmed));
+        let overdue = self.unconfirmed.iter().take_while(|(.., sent)| self.round - sent > TIMEOUT_ROUNDS);
+        overdue.take(most).map(|(number, content, _)| self.frame(*number, content.clone())).collect()
     }
 }
 
@@ -140,6 +153,20 @@ mod tests {
         assert!(two.admits(&next));
         let mut other = Channel::accept(7, 10);
         assert!(other.admits(&first) && !other.admits(&next));
+    }
+
+    #[test]
+    fn a_backlog_drains_twice_as_fast_in_each_round() {
+        let (mut one, mut two) = (Channel::open(7), Channel::accept(7, 9));
+        for lost in 0..1000 {
+            one.send(lost);
+        }
+        let mut round = || {
+            let delivered = one.repeat().into_iter().flat_map(|frame| two.receive(frame)).count();
+            one.receive(two.send(0));
+            delivered
+        };
+        assert_eq!([(); 7].map(|()| round()), [0, 0, 64, 128, 256, 512, 40]);
     }
 
     #[test]
