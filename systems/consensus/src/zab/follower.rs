@@ -19,13 +19,16 @@ pub(super) struct Following {
     pub(super) channel: Channel<Packet>,
     /// Whether the leader has finished the synchronisation. Only then does the follower serve clients.
     pub(super) is_synchronised: bool,
+    /// The parts of the leader's tree that have arrived.
+    tree_text: String,
 }
 
 impl Server {
     /// Connects to a leader.
     pub(super) fn follow(&mut self, leader: NodeId, cx: &mut Cx<'_>) {
         let channel = Channel::open(cx.rng().random::<u32>().into());
-        self.role = Role::Following(Following { leader, channel, is_synchronised: false });
+        let following = Following { leader, channel, is_synchronised: false, tree_text: String::new() };
+        self.role = Role::Following(following);
         info!("follows {leader}");
         cx.probe(Probe::Follower { leader });
         self.expect_leader(cx);
@@ -86,6 +89,17 @@ impl Server {
                 }
             }
             Packet::Truncate(to) => self.truncate(to, cx),
+            Packet::TreePart(part) => {
+                if let Role::Following(following) = &mut self.role {
+                    following.tree_text.push_str(&part.0);
+                }
+            }
+            Packet::TreeEnd { transactions } => {
+                if let Role::Following(following) = &mut self.role {
+                    let text = std::mem::take(&mut following.tree_text);
+                    self.install(&text, transactions, cx);
+                }
+            }
             Packet::History(transactions) => self.append(transactions, cx),
             Packet::NewLeader(epoch) => {
                 info!("has synchronised with the leader of epoch {epoch}, up to {}", self.log.last());

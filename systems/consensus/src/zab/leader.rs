@@ -15,6 +15,7 @@ use super::node::{Role, Server};
 use super::protocol::{
     Ask, Change, Epoch, Message, Packet, Probe, Record, Refusal, SessionId, Stored, Timer, Transaction, Zxid,
 };
+use super::snapshot::tree_packets;
 use super::system::{Config, Cx};
 use super::tree::Tree;
 
@@ -215,10 +216,13 @@ impl Server {
         for (node, follower) in &mut leadership.followers {
             let Some(ends) = follower.ends.take() else { continue };
             let mut packets = Vec::new();
-            let common = self.log.common(&ends);
+            let mut common = self.log.common(&ends);
             let end = ends.last().copied().unwrap_or_default();
             info!("synchronises {node}, whose history ends at {end} and agrees up to {common}");
-            if end > common && !cx.has(NO_TRUNCATION) {
+            if !self.log.continues(common) {
+                packets = tree_packets(&self.clients.tree, &self.log);
+                common = self.clients.zxid();
+            } else if end > common && !cx.has(NO_TRUNCATION) {
                 packets.push(Packet::Truncate(common));
             }
             packets.extend(self.log.batches(common).into_iter().map(Packet::History));

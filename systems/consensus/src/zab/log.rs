@@ -4,51 +4,79 @@
 //! assigns each zxid only once, a follower has the leader's history before it gets anything new, and a
 //! channel loses and reorders nothing.
 
-use rashomon_kit::SharedList;
 use serde::{Deserialize, Serialize};
 
 use super::protocol::{Epoch, Transaction, Zxid};
 
 /// Maximum number of bytes of transactions in a message.
-const MAX_BYTES: usize = 6 << 10;
+pub(super) const MAX_BYTES: usize = 6 << 10;
 /// Maximum number of epochs that a follower names. All of them fit into a message.
 const MAX_EPOCHS: usize = 300;
 
-/// A history.
+/// A history, without the old transactions that a snapshot has replaced.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub(super) struct Log(SharedList<Transaction>);
+pub(super) struct Log {
+    /// The last transaction that was purged, and how many there were.
+    base: Zxid,
+    purged: usize,
+    transactions: Vec<Transaction>,
+}
 
 impl Log {
+    /// A history whose `purged` transactions up to `base` are all in a snapshot.
+    pub(super) fn after(base: Zxid, purged: usize) -> Log {
+        Log { base, purged, transactions: Vec::new() }
+    }
+
     /// The last transaction.
     pub(super) fn last(&self) -> Zxid {
-        self.0.last().map_or_default(|transaction| transaction.zxid)
+        self.transactions.last().map_or(self.base, |transaction| transaction.zxid)
+    }
+
+    /// Whether it still has all transactions after this one.
+    pub(super) fn continues(&self, zxid: Zxid) -> bool {
+        zxid >= self.base
+    }
+
+    /// How many of the transactions up to this one it still has.
+    pub(super) fn kept(&self, zxid: Zxid) -> usize {
+        self.transactions.partition_point(|transaction| transaction.zxid <= zxid)
     }
 
     /// How many transactions there are up to this one.
     pub(super) fn place(&self, zxid: Zxid) -> usize {
-        self.0.partition_point(|transaction| transaction.zxid <= zxid)
+        self.purged + self.kept(zxid)
     }
 
     /// The transactions after `after`, up to and including `to`.
-    pub(super) fn range(&self, after: Zxid, to: Zxid) -> impl Iterator<Item = &Transaction> {
-        self.0.range(self.place(after)..self.place(to))
+    pub(super) fn range(&self, after: Zxid, to: Zxid) -> &[Transaction] {
+        self.transactions.get(self.kept(after)..self.kept(to)).unwrap_or_default()
     }
 
     pub(super) fn append(&mut self, transactions: impl IntoIterator<Item = Transaction>) {
-        for transaction in transactions {
-            self.0.push(transaction);
-        }
+        self.transactions.extend(transactions);
     }
 
     /// Removes everything after `to`.
     pub(super) fn truncate(&mut self, to: Zxid) {
-        self.0.truncate(self.place(to));
+        self.transactions.truncate(self.kept(to));
     }
 
-    /// The last transaction of an epoch before this one, if there is any.
+    /// Removes the transactions up to `to`, except for the `spared` latest of them.
+    pub(super) fn purge(&mut self, to: Zxid, spared: usize) {
+        let count = self.kept(to).saturating_sub(spared);
+        self.purged += count;
+        if let Some(last) = self.transactions.drain(..count).next_back() {
+            self.base = last.zxid;
+        }
+    }
+
+    /// The last transaction of an epoch before this one, if the history still shows it.
     fn last_before(&self, epoch: Epoch) -> Option<Zxid> {
-        let count = self.0.partition_point(|transaction| transaction.zxid.epoch < epoch);
-        Some(self.0[count.checked_sub(1)?].zxid)
+        match self.transactions.partition_point(|transaction| transaction.zxid.epoch < epoch) {
+            0 => (self.purged > 0 && self.base.epoch < epoch).then_some(self.base),
+            count => Some(self.transactions[count - 1].zxid),
+        }
     }
 
     /// The last transaction of an epoch, if there is any.
@@ -58,7 +86,7 @@ impl Log {
 
     /// The last transaction of each epoch, the latest ones only.
     pub(super) fn ends(&self) -> Vec<Zxid> {
-        let last = self.0.last().map(|transaction| transaction.zxid);
+        let last = self.last_before(Epoch(u64::MAX));
         let ends = std::iter::successors(last, |end| self.last_before(end.epoch));
         let mut ends: Vec<Zxid> = ends.take(MAX_EPOCHS).collect();
         ends.reverse();
@@ -69,7 +97,7 @@ impl Log {
     /// of each epoch.
     ///
     /// Within the latest epoch that both histories contain, one is a prefix of the other. So the lower of
-    /// their two ends is the answer.
+    /// their two ends is the answer. If that epoch was purged, the answer is zero.
     pub(super) fn common(&self, ends: &[Zxid]) -> Zxid {
         let shared = ends.iter().rev().find_map(|end| self.end_of(end.epoch).map(|own| own.min(*end)));
         shared.unwrap_or_default()
@@ -124,6 +152,19 @@ mod tests {
         ] {
             assert_eq!(leader.common(&follower.ends()), common, "{:?}", follower.ends());
         }
+    }
+
+    #[test]
+    fn a_purged_history_continues_only_those_that_reach_its_base() {
+        let mut leader = log(&[(1, 10), (3, 6)]);
+        leader.purge(zxid(3, 5), 2);
+        assert_eq!((leader.kept(zxid(3, 5)), leader.place(zxid(3, 5))), (2, 15));
+        let continues = |follower: Log| leader.continues(leader.common(&follower.ends()));
+        assert!(continues(log(&[(1, 10), (3, 3)])));
+        assert!(continues(Log::after(zxid(3, 4), 14)));
+        assert!(!continues(log(&[(1, 10), (3, 2)])));
+        assert!(!continues(log(&[(1, 8), (2, 5)])));
+        assert!(!continues(log(&[])));
     }
 
     #[test]

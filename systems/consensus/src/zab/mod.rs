@@ -37,6 +37,9 @@
 //! *observer* is a follower that serves reads, but neither votes nor counts in a quorum. `leader.rs`,
 //! `follower.rs`, `log.rs`
 //!
+//! A *snapshot* of the state replaces old transactions. A follower that needs some of those gets the leader's
+//! state instead. `snapshot.rs`
+//!
 //! The files are *znodes*. Each has a value and a *version*, which counts its changes. A write can name the
 //! version that it expects, and fails if the znode has another (ATC 2.2).
 //!
@@ -97,7 +100,6 @@
 //!
 //! # What is left out
 //!
-//! - Old transactions are never deleted, so a leader never has to send its snapshot to a follower.
 //! - Reconfiguration: the set of servers is fixed.
 //! - Several outstanding requests of a client. A write that timed out may take effect after the client's
 //!   later requests, which ZooKeeper's FIFO client order forbids (ATC 2.3).
@@ -111,8 +113,8 @@
 //!   that already has that history is elected.
 //! - If a server has accepted a later epoch than the leader's, the leader returns to the election. Otherwise
 //!   that server could never join, since it refuses earlier epochs.
-//! - A server takes a snapshot of its tree when it has delivered many transactions at once, as after a
-//!   restart. ZooKeeper takes one after a fixed number of transactions.
+//! - Like ZooKeeper, a server takes a snapshot after a fixed number of transactions. It also takes one when it
+//!   has delivered many at once, as after a restart.
 //! - An observer gets proposals and commits like a follower. ZooKeeper sends it only committed transactions
 //!   (INFORM).
 //! - A path can have children without having a node. In ZooKeeper, a parent is created first and deleted
@@ -154,6 +156,7 @@ mod election;
 mod follower;
 mod leader;
 mod log;
+mod snapshot;
 
 mod clients;
 mod tree;
@@ -168,10 +171,10 @@ mod system;
 #[cfg(test)]
 mod golden;
 
-pub use node::Snapshot;
 pub use protocol::{
     Answer, Ask, Change, Client, Epoch, Message, Mode, Packet, Probe, Record, Refusal, Reply, Request,
     SessionId, Stat, Stored, Timer, Transaction, View, Vote, ZabProtocol, Znode, Zxid,
 };
 pub use rashomon_kit::Frame;
+pub use snapshot::{Snapshot, TreePart};
 pub use system::Zab;

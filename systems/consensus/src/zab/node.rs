@@ -2,8 +2,7 @@
 
 use rashomon_core::rpc::{RequestId, RpcError};
 use rashomon_core::{Node, NodeId, Ticket};
-use rashomon_kit::{few, snapshot_after_replay};
-use serde::{Deserialize, Serialize};
+use rashomon_kit::few;
 use serde_json::{Value, json};
 use tracing::{info, warn};
 
@@ -17,8 +16,8 @@ use super::protocol::{
     Ask, Epoch, Message, Packet, Probe, Record, Request, SessionId, Stored, Timer, Transaction, Vote,
     ZabProtocol, Zxid,
 };
+use super::snapshot::Snapshot;
 use super::system::{Config, Cx};
-use super::tree::Tree;
 
 /// The role of a server.
 #[derive(Debug)]
@@ -44,16 +43,6 @@ pub(super) struct Server {
     pub(super) clients: Clients,
     pub(super) election: Election,
     pub(super) role: Role,
-}
-
-/// What a server has on disk.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Snapshot {
-    accepted: Epoch,
-    current: Epoch,
-    log: Log,
-    /// The state after a part of the history that is committed.
-    tree: Tree,
 }
 
 impl Server {
@@ -82,17 +71,14 @@ impl Server {
 
     /// Delivers the transactions up to this one, which are committed.
     pub(super) fn deliver(&mut self, to: Zxid, cx: &mut Cx<'_>) {
-        let (from, mut delivered) = (self.clients.zxid(), 0);
-        for (transaction, place) in self.log.range(from, to).zip(self.log.place(from) + 1..) {
+        let from = self.clients.zxid();
+        let transactions = self.log.range(from, to);
+        for (transaction, place) in transactions.iter().zip(self.log.place(from) + 1..) {
             let Transaction { zxid, origin, change } = transaction.clone();
             cx.probe(Probe::Deliver { place: place as u64, zxid, origin, change });
             self.clients.apply(transaction, cx);
-            delivered += 1;
         }
-        snapshot_after_replay(delivered, cx, || {
-            let (log, tree) = (self.log.clone(), self.clients.tree.clone());
-            Record::Snapshot(Box::new(Snapshot { accepted: self.accepted, current: self.current, log, tree }))
-        });
+        self.compact(transactions.len(), cx);
     }
 
     fn is_serving(&self) -> bool {

@@ -9,7 +9,7 @@ use rashomon_kit::kv::key;
 use rashomon_kit::{Frame, debug_as_display, display_inner};
 use serde::{Deserialize, Serialize};
 
-use super::node::Snapshot;
+use super::snapshot::{Snapshot, TreePart};
 
 /// The message, timer and record types of Zab.
 #[derive(Clone, Copy, Debug)]
@@ -209,6 +209,13 @@ pub enum Packet {
     },
     /// Synchronisation, to a follower: everything after this transaction must go.
     Truncate(Zxid),
+    /// Synchronisation, to a follower that is far behind: the next part of the leader's tree.
+    TreePart(TreePart),
+    /// Synchronisation, to that follower: the tree is complete, and replaces its history.
+    TreeEnd {
+        /// How many transactions have led to the tree.
+        transactions: usize,
+    },
     /// Synchronisation, to a follower: the next transactions of the leader's history.
     History(Vec<Transaction>),
     /// Synchronisation, to a follower: the leader has sent its whole history (NEWLEADER).
