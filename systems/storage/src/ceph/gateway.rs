@@ -8,7 +8,7 @@ use serde_json::{Value, json};
 
 use super::config::{Config, TICK};
 use super::map::ClusterMap;
-use super::protocol::{Body, CephProtocol, Cx, Message, Op, Outcome, Timer};
+use super::protocol::{Body, CephProtocol, Cx, Message, Op, Outcome, Record, Timer};
 
 /// The number of ticks after which a request is sent again, and those after which it times out.
 const RESEND: u32 = 2;
@@ -38,14 +38,14 @@ pub(super) struct Gateway {
 }
 
 impl Gateway {
-    pub(super) fn boot(config: Config) -> Gateway {
-        Gateway { map: ClusterMap::new(config), pending: Vec::new() }
+    pub(super) fn boot(config: Config, records: &[Record]) -> Gateway {
+        Gateway { map: ClusterMap::restore(config, records), pending: Vec::new() }
     }
 }
 
 impl Node<CephProtocol> for Gateway {
     fn on_start(&mut self, cx: &mut Cx<'_>) {
-        cx.broadcast(&self.map.config.monitors, &Message::GetMap(0));
+        cx.broadcast(&self.map.config.monitors, &Message::GetMap(self.map.epoch()));
         cx.set_timer(Timer::Tick, TICK);
     }
 
@@ -78,7 +78,12 @@ impl Node<CephProtocol> for Gateway {
         match message {
             Message::Ping(epoch) => drop(self.map.receive(from, epoch, &[], cx)),
             Message::GetMap(after) => self.map.share(from, after, cx),
-            Message::Map { after, increments } => drop(self.map.receive(from, after, &increments, cx)),
+            Message::Map { after, increments } => {
+                self.map.receive(from, after, &increments, cx);
+                if let Some(record) = self.map.record_if_due(cx) {
+                    cx.checkpoint(vec![record]);
+                }
+            }
             Message::Done { tag, outcome } => {
                 let Some(Pending { ticket, .. }) =
                     self.pending.extract_if(.., |pending| pending.tag == tag).next()

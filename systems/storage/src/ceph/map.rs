@@ -3,12 +3,13 @@
 use std::collections::BTreeMap;
 
 use rashomon_core::{NodeId, Seed};
-use rashomon_kit::{few_entries, names};
+use rashomon_kit::{SharedList, few_entries, names};
+use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
 use super::config::Config;
 use super::crush;
-use super::protocol::{Body, Cx, Epoch, Message};
+use super::protocol::{Body, Cx, Epoch, Message, Record};
 
 /// Maximum number of OSDs, since an [`Increment`] stores the number of an OSD in five bits.
 pub(super) const MAX_OSDS: u16 = 32;
@@ -55,7 +56,7 @@ impl Increment {
 }
 
 /// An OSD in the map.
-#[derive(Clone, Copy, Debug, Default)]
+#[derive(Clone, Copy, Debug, Default, Serialize, Deserialize)]
 pub(super) struct OsdState {
     pub(super) is_up: bool,
     pub(super) is_out: bool,
@@ -68,7 +69,7 @@ pub(super) struct OsdState {
 }
 
 /// A sequence of epochs in which a group keeps its acting set, and none of those OSDs restarts.
-#[derive(Clone, Debug, Default)]
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub(super) struct Interval {
     pub(super) first: Epoch,
     /// The acting set, with the primary first.
@@ -78,29 +79,67 @@ pub(super) struct Interval {
     pub(super) may_write: bool,
 }
 
+/// The map of one epoch, as a node stores it. After a restart, the node needs only the later increments.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub struct FullMap {
+    increments: SharedList<i64>,
+    osds: Vec<OsdState>,
+    current: Vec<Interval>,
+    past: Vec<SharedList<Interval>>,
+}
+
 #[derive(Debug)]
 pub(super) struct ClusterMap {
     pub(super) config: Config,
-    increments: Vec<i64>,
+    increments: SharedList<i64>,
+    /// The epoch that the node has stored.
+    stored: Epoch,
     pub(super) osds: Vec<OsdState>,
     /// What CRUSH selects for each group, by which OSDs are in. The same sets come again and again.
     placements: BTreeMap<Vec<bool>, Vec<Vec<usize>>>,
     /// The current interval of each group, and the earlier ones that may have written.
     pub(super) current: Vec<Interval>,
-    pub(super) past: Vec<Vec<Interval>>,
+    pub(super) past: Vec<SharedList<Interval>>,
 }
 
 impl ClusterMap {
     /// Epoch 0, in which all OSDs are down and in.
     pub(super) fn new(config: Config) -> ClusterMap {
         ClusterMap {
-            increments: Vec::new(),
+            increments: SharedList::default(),
+            stored: 0,
             osds: vec![OsdState::default(); config.osds.len()],
             placements: BTreeMap::new(),
             current: vec![Interval::default(); config.groups],
-            past: vec![Vec::new(); config.groups],
+            past: vec![SharedList::default(); config.groups],
             config,
         }
+    }
+
+    /// The last map in the records of a node, or else epoch 0.
+    pub(super) fn restore(config: Config, records: &[Record]) -> ClusterMap {
+        let first = ClusterMap::new(config);
+        let Some(Record::Map(map)) = records.iter().rfind(|record| matches!(record, Record::Map(_))) else {
+            return first;
+        };
+        let FullMap { increments, osds, current, past } = (**map).clone();
+        ClusterMap { stored: increments.len(), increments, osds, current, past, ..first }
+    }
+
+    /// The record that stores this map.
+    pub(super) fn record(&mut self) -> Record {
+        self.stored = self.epoch();
+        Record::Map(Box::new(FullMap {
+            increments: self.increments.clone(),
+            osds: self.osds.clone(),
+            current: self.current.clone(),
+            past: self.past.clone(),
+        }))
+    }
+
+    /// The record that stores this map, if the stored one is many epochs behind.
+    pub(super) fn record_if_due(&mut self, cx: &Cx<'_>) -> Option<Record> {
+        (self.epoch() - self.stored >= cx.limit(PAGE, 32)).then(|| self.record())
     }
 
     pub(super) fn epoch(&self) -> Epoch {
@@ -152,7 +191,9 @@ impl ClusterMap {
                     current,
                     Interval { first: epoch, acting: acting().collect(), may_write: false },
                 );
-                self.past[group].extend(ended.may_write.then_some(ended));
+                if ended.may_write {
+                    self.past[group].push(ended);
+                }
             }
             current.may_write = current.acting.len() >= *min_size
                 && up().next().is_some_and(|primary| self.osds[primary].up_thru >= current.first);
@@ -166,7 +207,7 @@ impl ClusterMap {
                 to,
                 Message::Map {
                     after,
-                    increments: self.increments[after..].iter().take(PAGE).copied().collect(),
+                    increments: self.increments.range(after..after + PAGE).copied().collect(),
                 },
             );
         }

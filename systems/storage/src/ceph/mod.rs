@@ -20,7 +20,8 @@
 //! Three *monitors* use [Paxos](rashomon_consensus::paxos) to agree on each version of the map, called an
 //! *epoch*. An OSD that stops answering is marked *down*: the other replicas continue without it, but no data
 //! is copied yet. If it stays down, it is marked *out*, and other OSDs take over its data. Messages carry the
-//! sender's epoch, so the node with the newer map can update the other. `monitor.rs`, `map.rs`
+//! sender's epoch, so the node with the newer map can update the other. From time to time a node stores its
+//! map, so that it needs only the later changes after a restart. `monitor.rs`, `map.rs`
 //!
 //! Objects are hashed into *placement groups*, and each group is replicated as a unit. CRUSH chooses `size`
 //! OSDs for a group, each in a different rack (CRUSH 3.2), with a weighted hash called straw2. The chosen
@@ -138,5 +139,6 @@ mod views;
 #[cfg(test)]
 mod tests;
 
+pub use map::FullMap;
 pub use protocol::{CephProtocol, Message, Probe, Record, Timer};
 pub use system::Ceph;

@@ -32,6 +32,7 @@ pub(super) struct Monitor {
 
 impl Monitor {
     pub(super) fn boot(setup: &Setup, config: Config, records: Vec<Record>) -> Result<Monitor, BootError> {
+        let map = ClusterMap::restore(config.clone(), &records);
         let records = records
             .into_iter()
             .filter_map(|record| if let Record::Paxos(record) = record { Some(record) } else { None });
@@ -43,13 +44,7 @@ impl Monitor {
             up.heartbeat(*osd);
             stays_in.heartbeat(*osd);
         }
-        Ok(Monitor {
-            paxos,
-            beacons: vec![None; config.osds.len()],
-            map: ClusterMap::new(config),
-            up,
-            stays_in,
-        })
+        Ok(Monitor { paxos, beacons: vec![None; config.osds.len()], map, up, stays_in })
     }
 
     /// Lets Paxos handle an input, and carries out its effects.
@@ -64,7 +59,8 @@ impl Monitor {
             match effect {
                 Effect::Persist(record) => cx.persist(Record::Paxos(record)),
                 Effect::Checkpoint(records) => {
-                    cx.checkpoint(records.into_iter().map(Record::Paxos).collect());
+                    let records = records.into_iter().map(Record::Paxos);
+                    cx.checkpoint(records.chain([self.map.record()]).collect());
                 }
                 Effect::Send(to, message) => cx.send(to, Message::Paxos(message)),
                 Effect::SetTimer(timer, after) => cx.set_timer(Timer::Paxos(timer), after),
@@ -100,6 +96,9 @@ impl Monitor {
                 info!("map epoch {}: {}", self.map.epoch(), self.map.describe_increment(increment));
             }
             cx.probe(Probe::Map { epoch: self.map.epoch(), increment });
+        }
+        if let Some(record) = self.map.record_if_due(cx) {
+            cx.persist(record);
         }
         if self.paxos.leads() {
             for node in self.map.config.osds.iter().chain(&self.map.config.gateways) {

@@ -123,11 +123,11 @@ impl Osd {
     pub(super) fn boot(me: NodeId, config: Config, records: Vec<Record>) -> Osd {
         Osd {
             me,
-            store: Journal::restore(records),
             roles: (0..config.groups).map(|_| Role::Replica(0)).collect(),
             // The last process may have granted a lease just before it ended.
             lease_bounds: vec![config.lease_ticks; config.groups],
-            map: ClusterMap::new(config),
+            map: ClusterMap::restore(config, &records),
+            store: Journal::restore(records),
             early: Vec::new(),
         }
     }
@@ -164,6 +164,9 @@ impl Osd {
 
     /// Acts on the epochs after `before`.
     fn on_new_map(&mut self, before: Epoch, cx: &mut Cx<'_>) {
+        if let Some(record) = self.map.record_if_due(cx) {
+            self.store.append(record, cx);
+        }
         for group in 0..self.roles.len() {
             let Interval { first: interval, ref acting, .. } = self.map.current[group];
             if interval > before {

@@ -44,9 +44,9 @@ impl Peering {
     }
 
     /// The intervals that may have written since the group last started.
-    fn past<'a>(&self, group: &Group<'a>) -> &'a [Interval] {
+    fn past<'a>(&self, group: &Group<'a>) -> impl Iterator<Item = &'a Interval> + use<'a> {
         let (past, started) = (&group.map.past[group.id], self.started(group));
-        &past[past.partition_point(|interval| interval.first < started)..]
+        past.range(past.partition_point(|interval| interval.first < started)..past.len())
     }
 
     fn has_answered(&self, osd: NodeId, group: &Group<'_>) -> bool {
@@ -56,9 +56,8 @@ impl Peering {
     /// The OSDs whose answers peering still needs. They are up, and belong to the current interval or to an
     /// earlier one that may have written (Ceph's *prior set*).
     fn awaited(&self, group: &Group<'_>) -> Vec<NodeId> {
-        let is_prior = |osd| {
-            self.past(group).iter().chain([group.interval]).any(|interval| interval.acting.contains(&osd))
-        };
+        let is_prior =
+            |osd| self.past(group).chain([group.interval]).any(|interval| interval.acting.contains(&osd));
         let osds = group.map.config.osds.iter().copied();
         osds.filter(|osd| group.map.osd(*osd).is_up && !self.has_answered(*osd, group) && is_prior(*osd))
             .collect()
@@ -114,7 +113,7 @@ impl Peering {
                 .iter()
                 .any(|osd| self.has_answered(*osd, group) && group.map.osd(*osd).disk_since <= past.first)
         };
-        if !self.past(group).iter().all(has_witness) {
+        if !self.past(group).all(has_witness) {
             warn!("group {} is down: an interval may have written, and none of its OSDs is up", group.id);
             return Err(Probe::Down { group: group.id, interval });
         }
@@ -167,7 +166,7 @@ impl Peering {
 
     fn activate(&self, group: &mut Group<'_>, cx: &mut Cx<'_>) -> Primary {
         // A former primary that has answered has left its interval, and serves no more reads.
-        if self.past(group).iter().all(|past| self.has_answered(past.acting[0], group)) {
+        if self.past(group).all(|past| self.has_answered(past.acting[0], group)) {
             *group.lease_bound = 0;
         }
         let replicas = self.infos.iter().filter(|(osd, _)| group.interval.acting.contains(osd));

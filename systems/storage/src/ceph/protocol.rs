@@ -11,6 +11,8 @@ use rashomon_core::{Context, NodeId, Protocol, Time, variant_name};
 use rashomon_kit::kv::{Answer, Command, Reply, Request};
 use serde::{Deserialize, Serialize};
 
+use super::map::FullMap;
+
 pub(super) type Cx<'a> = Context<'a, CephProtocol>;
 
 /// The message, timer and record types of Ceph.
@@ -192,6 +194,8 @@ pub enum Timer {
 pub enum Record {
     /// A record of a monitor's Paxos.
     Paxos(paxos::Record),
+    /// The map of an epoch.
+    Map(Box<FullMap>),
     /// An OSD starts as this incarnation.
     Incarnation(u64),
     /// An OSD changes its copy of a group.

@@ -7,6 +7,7 @@ use rashomon_kit::Journaled;
 use rashomon_kit::kv::Answer;
 
 use super::bugs::DIVERGENT_ENTRIES_KEPT;
+use super::map::FullMap;
 use super::protocol::{Change, Contents, Cx, Entry, Info, Progress, Record, Version};
 
 /// Maximum number of bytes of JSON that the changes in one message have.
@@ -147,6 +148,7 @@ pub(super) fn batch(changes: &[Change], cx: &Cx<'_>) -> Vec<Change> {
 #[derive(Debug, Default)]
 pub(super) struct Store {
     pub(super) incarnation: Option<u64>,
+    map: Option<Box<FullMap>>,
     replicas: Vec<Replica>,
     /// An empty copy, which is returned for groups that were never written.
     empty: Replica,
@@ -170,12 +172,14 @@ impl Journaled for Store {
                     self.replicas[*group].apply(change);
                 }
             }
+            Record::Map(map) => self.map = Some(map.clone()),
             Record::Paxos(_) => {}
         }
     }
 
     fn snapshot(&self) -> Vec<Record> {
         let mut records = Vec::from_iter(self.incarnation.map(Record::Incarnation));
+        records.extend(self.map.clone().map(Record::Map));
         for (group, replica) in self.replicas.iter().enumerate() {
             let (mut changes, backfill) = replica.full_copy();
             changes.extend(backfill);

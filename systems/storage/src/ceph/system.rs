@@ -66,7 +66,7 @@ impl System for Ceph {
         let config = Config::new(setup)?;
         Ok(match setup.role() {
             "monitor" => Box::new(Monitor::boot(setup, config, records)?),
-            "gateway" => Box::new(Gateway::boot(config)),
+            "gateway" => Box::new(Gateway::boot(config, &records)),
             _ => Box::new(Osd::boot(setup.me, config, records)),
         })
     }
