@@ -307,17 +307,22 @@ impl<'a> Interpreter<'a> {
     }
 
     /// Changes the membership until it matches the target of the active faults. Without faults, every node is
-    /// a member.
+    /// a member. Each change has its own deadline, since a large cluster needs many.
     pub(crate) fn await_membership(&mut self, goal: &str, meanwhile: Meanwhile) -> Step {
         let has_commands = self.policy.has_membership_commands;
         let timeout =
             if has_commands { self.baseline.recovery_timeout } else { self.plan.system.deadline(RECOVERY) };
-        let end = self.deadline(self.calm_from(), timeout);
+        let mut end = self.deadline(self.calm_from(), timeout);
+        let mut confirmed = self.faults.membership.confirmed();
         while !self.faults.membership.is_settled() {
             self.check_interruption()?;
             let now = self.world.now();
+            if confirmed < self.faults.membership.confirmed() {
+                confirmed = self.faults.membership.confirmed();
+                end = self.deadline(self.calm_from(), timeout);
+            }
             if end.has_passed(now) {
-                let text = format!("the membership was not {goal} within {timeout:?}");
+                let text = format!("the membership was not {goal}: no change succeeded within {timeout:?}");
                 let error = self.faults.membership.error.as_deref().unwrap_or("a command still runs");
                 let other_cause = has_commands.then(|| OtherCause::Command(error.to_owned()));
                 return Err(

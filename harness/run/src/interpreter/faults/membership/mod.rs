@@ -34,6 +34,7 @@ pub(crate) struct Membership {
     open: Vec<Open>,
     next_try: Time,
     calls: u64,
+    confirmed: u64,
     /// The error of the last change, if its outcome is unknown.
     pub(crate) error: Option<String>,
 }
@@ -67,6 +68,7 @@ impl Membership {
             open: Vec::new(),
             next_try: Time::ZERO,
             calls: 0,
+            confirmed: 0,
             error: None,
         }
     }
@@ -125,6 +127,11 @@ impl Membership {
         self.open.is_empty() && self.pending.is_none()
     }
 
+    /// How many changes the system has confirmed.
+    pub(crate) fn confirmed(&self) -> u64 {
+        self.confirmed
+    }
+
     /// When the next request is due.
     pub(crate) fn next_due(&self) -> Option<Time> {
         (self.open.len() < AT_ONCE && self.pending.is_some()).then_some(self.next_try)
@@ -164,6 +171,7 @@ impl Membership {
             Outcome::Ok(..) => {
                 self.known.insert(node, Some(matches!(open.change, MembershipChange::Add(_))));
                 self.next_try = now;
+                self.confirmed += 1;
                 if let Some(steps_wanted) = open.asked_for.and_then(|id| self.wanted.get_mut(&id)) {
                     steps_wanted.changes += 1;
                 }
