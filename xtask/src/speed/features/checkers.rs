@@ -17,7 +17,7 @@ enum Source {
 }
 
 /// The input of each checker that neither a simulated workload nor a generator of its own name reaches.
-const SOURCES: [(&str, Source); 23] = [
+const SOURCES: [(&str, Source); 32] = [
     ("linearizable-multi-register", Source::Input("outages multi-register", 1000)),
     ("linearizable-kv", Source::Input("format porcupine-kv", OPERATIONS)),
     ("linearizable-set", Source::Generated(HistoryKind::Set)),
@@ -41,6 +41,15 @@ const SOURCES: [(&str, Source); 23] = [
     ("monotonic-reads", Source::Generated(HistoryKind::CasRegister)),
     ("monotonic-writes", Source::Generated(HistoryKind::CasRegister)),
     ("writes-follow-reads", Source::Generated(HistoryKind::CasRegister)),
+    ("ack-queue", Source::Input("rounds ack-queue", OPERATIONS)),
+    ("unique-ids", Source::Input("rounds unique-ids", OPERATIONS)),
+    ("records", Source::Input("rounds records", OPERATIONS)),
+    ("write-once", Source::Input("rounds write-once", OPERATIONS)),
+    ("long-fork", Source::Input("rounds long-fork", OPERATIONS)),
+    ("causal-reverse", Source::Input("rounds causal-reverse", OPERATIONS)),
+    ("adya", Source::Input("rounds adya", OPERATIONS)),
+    ("causal", Source::Input("rounds causal", OPERATIONS)),
+    ("watch", Source::Input("rounds watch", OPERATIONS)),
 ];
 
 pub(super) fn features(catalogue: &Catalogue, size: Size) -> Vec<Feature> {

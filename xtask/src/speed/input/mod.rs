@@ -1,6 +1,7 @@
 //! Writes the histories that `rashomon generate` and `rashomon convert` cannot.
 
 mod lines;
+mod rounds;
 mod sessions;
 mod settled;
 
@@ -32,6 +33,8 @@ enum Input {
     Outages { model: Model },
     /// A history that ends with final reads.
     Settled { object: settled::Object },
+    /// A history that repeats a few operations.
+    Rounds { checker: rounds::Checker },
     /// Appends and reads of short lists. With outages, there is one list, and its file grows quadratically.
     Lists,
     /// A history in a format that Rashomon only reads.
@@ -49,6 +52,7 @@ pub(crate) fn write(arguments: &Arguments) -> Result<()> {
             write_jsonl(history.ops().iter().map(|op| Op { node: Some("n1".to_owned()), ..op.clone() }), path)
         }
         Input::Settled { object } => write_jsonl(settled::events(object, config), path),
+        Input::Rounds { checker } => write_jsonl(rounds::events(checker, operations), path),
         Input::Lists => {
             // A generated set lists its elements in the order in which they were added.
             let as_append = |op: Op| if op.f == "add" { Op { f: "append".to_owned(), ..op } } else { op };
