@@ -6,11 +6,12 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use rashomon_core::rpc::RequestExample;
+use rashomon_user_text::Template;
+use rashomon_user_text::fields::{Field, Key, ProgramError, Shape, Table};
 
 use crate::error::AdapterError;
-use crate::fields::{Field, Key, ProgramError, Shape, Table};
 use crate::requests::RequestTypes;
-use crate::{CLIENT, Endpoint, SharedState, Template, Tls, etcd, http, nats, postgres, redis, zookeeper};
+use crate::{CLIENT, Endpoint, SharedState, Tls, etcd, http, nats, postgres, redis, zookeeper};
 
 /// Fills in the placeholders of one node.
 pub type Expand<'a> = &'a dyn Fn(&Template) -> String;

@@ -1,9 +1,10 @@
 //! The keys of `[client]` and of the tables in it.
 
+use rashomon_user_text::fields::Shape::{Any, Choice, Either, Entries, Flag, List, Number, Table, Text};
+use rashomon_user_text::fields::names;
+use rashomon_user_text::keys;
+
 use crate::etcd::config as etcd;
-use crate::fields::Shape::{Any, Choice, Either, Entries, Flag, List, Number, Table, Text};
-use crate::fields::names;
-use crate::keys;
 use crate::zookeeper::config as zookeeper;
 
 keys! {

@@ -3,10 +3,10 @@
 use rashomon_core::Value;
 use rashomon_core::client::Attempt;
 use rashomon_core::rpc::{self, Body};
+use rashomon_user_text::beginning;
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::net::TcpStream;
 
-use crate::beginning;
 use crate::error::StreamError;
 use crate::limits::{MAX_REPLY, ReplyLimit};
 use crate::server::{Connection, Endpoint, Protocol, Server};

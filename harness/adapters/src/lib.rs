@@ -6,10 +6,6 @@
 //!
 //! An attempt fails only if it certainly had no effect.
 
-pub mod fields;
-pub mod secrets;
-mod template;
-
 mod adapter;
 mod client_keys;
 mod error;
@@ -34,14 +30,12 @@ mod zookeeper;
 
 pub use adapter::{Adapter, ClientProtocol, Expand, HTTP_HOST, HTTP_PORT};
 pub use client_keys::CLIENT;
-pub use error::{AdapterError, MissingSecret, StreamError, TemplateError};
+pub use error::{AdapterError, StreamError};
 pub use http::http_status;
 pub use limits::ReplyLimit;
-pub use reply::beginning;
 pub use requests::ANY_FIELD;
 pub use server::{Endpoint, NewSocket, PendingAttempt};
 pub use shared_state::SharedState;
-pub use template::{Template, join_command, plain, quoted, split_command};
 pub use timeout::{TimeLeft, within};
 pub use tls::Tls;
 pub use value_size::{DamagedValue, ValueSize};

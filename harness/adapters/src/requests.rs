@@ -3,10 +3,10 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use rashomon_core::rpc::{Body, RequestExample};
+use rashomon_user_text::Template;
+use rashomon_user_text::fields::{Field, Keys, ProgramError};
 
 use crate::error::AdapterError;
-use crate::fields::{Field, Keys, ProgramError};
-use crate::template::Template;
 
 /// The fields that every request has. Together they identify an operation, and stay the same when it is
 /// retried.

@@ -6,8 +6,8 @@
 
 use rashomon_core::rpc::Body;
 use rashomon_core::{Seed, Value};
+use rashomon_user_text::fields::{Field, ProgramError};
 
-use crate::fields::{Field, ProgramError};
 use crate::limits::MAX_REPLY;
 
 /// Maximum size of a value in bytes.
@@ -113,14 +113,17 @@ _ => Err(field.error(format!("`{text}` is not `none`, a size from 1 to {MAX_SIZE
     fn number(self, value: &Value) -> Result<u64, DamagedValue> {
         let read = value.as_str().unwrap_or_default();
         let Some((number, _)) = parse_header(read) else {
-            return Err(DamagedValue::Unrecognized(crate::beginning(value.to_string().as_bytes())));
+            return Err(DamagedValue::Unrecognized(rashomon_user_text::beginning(
+                value.to_string().as_bytes(),
+            )));
         };
         let written = self.string(number);
         if read == written {
             return Ok(number);
         }
         let offset = read.bytes().zip(written.bytes()).take_while(|(read, written)| read == written).count();
-        let excerpt = |text: &str| format!("{:.40}", crate::beginning(&text.as_bytes()[offset..]));
+        let excerpt =
+            |text: &str| format!("{:.40}", rashomon_user_text::beginning(&text.as_bytes()[offset..]));
         let (length, size) = (read.len(), written.len());
         Err(DamagedValue::Changed {
             number,

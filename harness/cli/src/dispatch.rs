@@ -34,8 +34,8 @@ pub fn main_with(extensions: Extensions) -> ExitCode {
     }
     rashomon_run::before_stuck_exit(ending::finish_stuck);
     rashomon_system_file::tool::set_supervisor(Subprocess::Tool.arguments());
-    rashomon_system_file::secrets::inherit();
-    rashomon_results::store::set_redactor(rashomon_system_file::secrets::redact_file);
+    rashomon_user_text::secrets::inherit();
+    rashomon_results::store::set_redactor(rashomon_user_text::secrets::redact_file);
     if let Err(error) = rashomon_plan::registry::extend(with_builtin(extensions)) {
         return fail(Exit::Usage, &error).into();
     }
@@ -51,7 +51,7 @@ pub fn main_with(extensions: Extensions) -> ExitCode {
             Exit::Valid
         }
         Err(error) => {
-            let message = rashomon_system_file::secrets::redact(&error.to_string());
+            let message = rashomon_user_text::secrets::redact(&error.to_string());
             errln!("{}", message.trim_end());
             ending::begin_unparsed();
             ending::report_error(message.trim_start_matches("error: ").lines().take(1).collect());

@@ -56,7 +56,7 @@ impl From<Exit> for ExitCode {
 
 /// Prints the error, records it for a CI system, and returns `exit`.
 pub(crate) fn fail(exit: Exit, error: &dyn std::fmt::Display) -> Exit {
-    let message = rashomon_system_file::secrets::redact(&error.to_string());
+    let message = rashomon_user_text::secrets::redact(&error.to_string());
     errln!("error: {message}");
     ending::report_error(message);
     exit

@@ -7,8 +7,7 @@ use std::sync::{Arc, Mutex, OnceLock, PoisonError};
 use std::task::{Context, Waker};
 
 use rashomon_adapters::{
-    Adapter, ClientProtocol, Endpoint, HTTP_HOST, HTTP_PORT, SharedState, Template, TimeLeft, json_lines,
-    secrets,
+    Adapter, ClientProtocol, Endpoint, HTTP_HOST, HTTP_PORT, SharedState, TimeLeft, json_lines,
 };
 use rashomon_core::client::{Attempt, Attempts, Outcome, Policy, Step};
 use rashomon_core::rpc::{Body, ErrorCode, RpcError};
@@ -21,6 +20,7 @@ use rashomon_process::trace::Tracer;
 use rashomon_sandbox::context::NodeCommands;
 use rashomon_sandbox::messages::stdio_address;
 use rashomon_system_file::NodeContext;
+use rashomon_user_text::{Template, secrets};
 use tokio::runtime::Handle;
 use tokio::time::sleep;
 

@@ -28,6 +28,7 @@ mod verdict;
 pub mod figure;
 
 pub mod json;
+pub mod shell;
 pub mod text;
 
 pub mod rpc;

@@ -16,7 +16,8 @@ use rashomon_process::sockets::open_ports;
 use rashomon_process::stalls::Stopwatch;
 use rashomon_sandbox::messages::Ready;
 use rashomon_sandbox::probe::{check_url, host_of};
-use rashomon_system_file::{NodeCondition, NodeContext, secrets};
+use rashomon_system_file::{NodeCondition, NodeContext};
+use rashomon_user_text::secrets;
 
 /// The interval between checks of a node, and the timeout of each check.
 const CHECK_INTERVAL: Duration = Duration::from_millis(250);

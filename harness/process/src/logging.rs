@@ -12,7 +12,7 @@ use std::sync::atomic::Ordering::Relaxed;
 use std::sync::atomic::{AtomicBool, AtomicUsize};
 use std::time::Instant;
 
-use rashomon_adapters::secrets;
+use rashomon_user_text::secrets;
 use tracing::dispatcher::{self, DefaultGuard, Dispatch};
 use tracing::field::Field;
 use tracing::subscriber::NoSubscriber;

@@ -1,8 +1,8 @@
 //! What clients and other threads report to the world.
 
-pub use rashomon_adapters::beginning;
 use rashomon_core::client::{Outcome, Reason};
 use rashomon_core::{NodeId, Point, ProbeRecord, Time};
+pub use rashomon_user_text::beginning;
 use tokio::sync::mpsc::Sender;
 
 use crate::control::{ProbeLine, Report};

@@ -14,8 +14,8 @@ use std::sync::{Arc, Mutex, PoisonError};
 use std::thread::JoinHandle;
 use std::time::Duration;
 
-use rashomon_adapters::secrets;
 use rashomon_core::{NodeId, TraceEvent, is_backtrace};
+use rashomon_user_text::secrets;
 
 use crate::clock::Clock;
 use crate::control::MAX_LINE;

@@ -2,8 +2,8 @@
 
 use std::path::PathBuf;
 
-use rashomon_adapters::Template;
 use rashomon_system_file::{CommandTemplate, DIR, NodeContext, User};
+use rashomon_user_text::Template;
 
 use crate::container;
 use crate::container::root::Place;

@@ -5,8 +5,9 @@ use std::io;
 use std::net::Ipv4Addr;
 use std::path::{Path, PathBuf};
 
-use rashomon_adapters::{ClientProtocol, Template};
+use rashomon_adapters::ClientProtocol;
 use rashomon_core::NodeId;
+use rashomon_user_text::Template;
 use regex_lite::Regex;
 
 use super::definition::Program;

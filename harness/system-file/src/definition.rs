@@ -4,11 +4,12 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
-use rashomon_adapters::fields::ProgramError;
-use rashomon_adapters::{ClientProtocol, Template, ValueSize};
+use rashomon_adapters::{ClientProtocol, ValueSize};
 use rashomon_core::recovery::Share;
 use rashomon_core::rpc::RequestExample;
 use rashomon_core::{Seed, Value};
+use rashomon_user_text::Template;
+use rashomon_user_text::fields::ProgramError;
 
 use super::file::commands::{CommandTemplate, CustomFault};
 use super::file::roles::Role;
@@ -143,7 +144,7 @@ impl Program {
         built_in: fn(&str) -> Option<Folder>,
         export: ExportImage,
     ) -> Result<Program, ProgramError> {
-        crate::secrets::keep_path(path);
+        rashomon_user_text::secrets::keep_path(path);
         let name = path.file_name().unwrap_or_default().to_string_lossy();
         let folder = Folder::on_disk(path.parent().unwrap_or(path), &name, built_in);
         Program::parse(&folder, &name, selection, known, export)
@@ -163,7 +164,7 @@ impl Program {
         export: ExportImage,
     ) -> Result<Program, ProgramError> {
         for file in files {
-            crate::secrets::keep_path(file);
+            rashomon_user_text::secrets::keep_path(file);
         }
         let path = &files[0];
         let wrong = |reason| ProgramError { origin: path.display().to_string(), line: None, reason };

@@ -2,6 +2,7 @@
 
 use std::path::Path;
 
+use rashomon_user_text::secrets;
 use rashomon_core::{FaultKind, NodeId, Serves, Wipes};
 
 use super::context::{NodeAddresses, NodeContext};
@@ -10,7 +11,7 @@ use super::file::roles::Role;
 use super::image::container::MountUser;
 use super::image::mount::Mount;
 use super::plain_paths::PlainPaths;
-use super::{BackendCapabilities, Program, secrets};
+use super::{BackendCapabilities, Program};
 
 impl Program {
     /// The program's roles. The node count can vary only if there is a single role and the harness starts its
@@ -134,7 +135,7 @@ impl Program {
 
     /// Whether a placeholder for one node may contain the address of another.
     pub fn names_other_nodes(&self) -> bool {
-        let mut names = self.strings.iter().flat_map(rashomon_adapters::Template::placeholders);
+        let mut names = self.strings.iter().flat_map(rashomon_user_text::Template::placeholders);
         names.any(|name| name.contains('.') || ["all", "peers", "first"].contains(&name))
     }
 

@@ -5,8 +5,8 @@ use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 use std::sync::OnceLock;
 
-use rashomon_adapters::fields::{Field, ProgramError};
 use rashomon_linux::tree;
+use rashomon_user_text::fields::{Field, ProgramError};
 
 use crate::tool::{Background, supervised};
 
@@ -89,6 +89,6 @@ fn first_line(command: &Command) -> Option<String> {
     // The rest of its output does not matter.
     let _ = tree::kill_with_supervisor(&mut child);
     read?.ok()?;
-    let line = rashomon_adapters::secrets::redact(String::from_utf8_lossy(&line).trim());
+    let line = rashomon_user_text::secrets::redact(String::from_utf8_lossy(&line).trim());
     (!line.is_empty()).then_some(line)
 }

@@ -10,8 +10,9 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddrV4;
 
-use rashomon_adapters::{ClientProtocol, Template};
+use rashomon_adapters::ClientProtocol;
 use rashomon_core::NodeId;
+use rashomon_user_text::Template;
 
 use crate::NodeContext;
 use crate::file::commands::NodeCondition;

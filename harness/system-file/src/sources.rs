@@ -8,8 +8,8 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::os::unix::fs::MetadataExt;
 use std::path::{Component, Path, PathBuf};
 
-use rashomon_adapters::fields::{Field, Source};
-use rashomon_adapters::{Template, secrets};
+use rashomon_user_text::fields::{Field, Source};
+use rashomon_user_text::{Template, secrets};
 
 use super::file::roles::Role;
 use super::{Folder, IgnoredFiles, Program};

@@ -7,9 +7,9 @@ use std::sync::Arc;
 use minijinja::syntax::SyntaxConfig;
 use minijinja::value::{Enumerator, Object, ObjectRepr, Serde};
 use minijinja::{AutoEscape, Environment, ErrorKind, UndefinedBehavior, Value};
-use rashomon_adapters::fields::{Field, ProgramError, Scope};
-use rashomon_adapters::{Template, secrets};
 use rashomon_core::NodeId;
+use rashomon_user_text::fields::{Field, ProgramError, Scope};
+use rashomon_user_text::{Template, secrets};
 use serde::{Deserialize, Serialize};
 
 use super::context::{NodeAddresses, NodeContext};

@@ -1,6 +1,6 @@
 //! The user of a role or of a fault.
 
-use rashomon_adapters::fields::{Field, ProgramError};
+use rashomon_user_text::fields::{Field, ProgramError};
 
 /// The key `user`. An unknown user is reported only after the program was found to be installed, since the
 /// program's package usually creates the user.

@@ -3,15 +3,15 @@
 use std::sync::Arc;
 
 use rashomon_core::rpc::RequestExample;
+use rashomon_user_text::Template;
+use rashomon_user_text::fields::{ProgramError, Table};
 
 use super::Etcd;
 use crate::adapter::{Adapter, Expand, Login, address};
 use crate::address::Address;
 use crate::error::AdapterError;
-use crate::fields::{ProgramError, Table};
 use crate::requests::RequestType;
 use crate::server::{Endpoint, Server};
-use crate::template::Template;
 use crate::{SharedState, Tls};
 
 /// Configuration of etcd clients. The mapping of requests is fixed.

@@ -19,15 +19,16 @@ use hyper::{Request, StatusCode};
 use rashomon_core::Value;
 use rashomon_core::client::Attempt;
 use rashomon_core::rpc::{Body, ErrorCode, RpcError};
+use rashomon_user_text::{beginning, plain};
 use serde_json::json;
 use tokio::net::TcpStream;
 
+use crate::Tls;
 use crate::adapter::Login;
 use crate::http::HttpConnection;
 use crate::reply::{success, without_text};
 use crate::server::Protocol;
 use crate::shared_state::SharedState;
-use crate::{Tls, beginning, plain};
 pub(crate) use config::EtcdClient;
 use config::{EtcdOptions, EtcdWatch};
 

@@ -1,10 +1,10 @@
 //! Recognises what the body of a reply says, whatever its status: an error, a refusal or a missing key.
 
 use rashomon_core::Value;
+use rashomon_user_text::fields::{Field, ProgramError, Table};
 use serde_json::json;
 
 use super::selector::Selector;
-use crate::fields::{Field, ProgramError, Table};
 
 /// As a whole condition, this matches every value that is not empty. Within a string, it matches any text.
 const ANY: &str = "*";
@@ -137,9 +137,10 @@ fn is_empty(value: &Value) -> bool {
 
 #[cfg(test)]
 mod tests {
+    use rashomon_user_text::fields::Source;
+
     use super::*;
     use crate::client_keys::HTTP;
-    use crate::fields::Source;
 
     fn is_error(text: &str, selector: &str, body: &str) -> bool {
         let rules = ErrorRules::read(&mut Source { origin: "", text }.parse().unwrap().with(&HTTP)).unwrap();

@@ -7,6 +7,8 @@ use hyper::Uri;
 use hyper::header::{CONTENT_TYPE, HeaderName, HeaderValue};
 use rashomon_core::Value;
 use rashomon_core::rpc::RequestExample;
+use rashomon_user_text::fields::{Field, NODE_PLACEHOLDERS, ProgramError, Table};
+use rashomon_user_text::{JsonTemplate, Template};
 
 use super::Http;
 use super::body::{Conditions, ErrorRules};
@@ -17,10 +19,8 @@ use crate::adapter::{Adapter, Expand, HTTP_HOST, HTTP_PORT};
 use crate::address::Address;
 use crate::client_keys::{HTTP, HTTP_REQUEST};
 use crate::error::AdapterError;
-use crate::fields::{Field, NODE_PLACEHOLDERS, ProgramError, Table};
 use crate::requests::{RequestType, RequestTypes, defined};
 use crate::server::{Endpoint, Server};
-use crate::template::{JsonTemplate, Template};
 use crate::{SharedState, Tls};
 
 type Headers = Vec<(HeaderName, Template)>;
@@ -138,7 +138,7 @@ impl HttpClient {
             // idempotency key.
             let common = headers.into_iter().filter(|(_, value)| value.fields().next().is_none());
             requests.insert(LOGIN.to_owned(), HttpRequest::read(login, &known, common.collect())?);
-            crate::secrets::expect_tokens();
+            rashomon_user_text::secrets::expect_tokens();
         }
         Ok(HttpClient {
             base,
@@ -379,10 +379,10 @@ impl Adapter for HttpClient {
 
 #[cfg(test)]
 mod tests {
+    use rashomon_user_text::fields::Source;
     use serde_json::json;
 
     use super::*;
-    use crate::fields::Source;
     use crate::requests::register;
 
     #[test]

@@ -15,13 +15,13 @@ use hyper::{HeaderMap, Request, StatusCode};
 use rashomon_core::Value;
 use rashomon_core::client::{Attempt, ReasonKind};
 use rashomon_core::rpc::{Body, ErrorCode, RpcError};
+use rashomon_user_text::secrets::{HIDDEN_COOKIE, HIDDEN_TOKEN, hide_token};
 use tokio::time::Instant;
 
 use super::Http;
 use super::config::HttpRequest;
 use super::cookies::{Cookies, set_cookie_lines};
 use super::reply::HttpReply;
-use crate::secrets::{HIDDEN_COOKIE, HIDDEN_TOKEN, hide_token};
 use crate::server::{Endpoint, NewSocket, PendingAttempt, Server};
 use crate::timeout::{TimeLeft, within};
 
@@ -129,7 +129,7 @@ impl Session {
         if let Some(selector) = login.fields.get("token") {
             let token =
                 selector.one(&document).filter(|token| token.is_number() || token.is_string() && token != "");
-            new.token = crate::plain(
+            new.token = rashomon_user_text::plain(
                 &token.ok_or_else(|| format!("no token at `{selector}` in the reply: {reply}"))?,
             );
             // The token may come with its scheme, as in `Bearer abc`.

@@ -28,13 +28,13 @@ use hyper::{HeaderMap, Request, StatusCode};
 use rashomon_core::Value;
 use rashomon_core::client::{Attempt, ReasonKind};
 use rashomon_core::rpc::{Body, ErrorCode, RpcError};
+use rashomon_user_text::escaped;
 use tokio::net::TcpStream;
 use tokio::time::{Instant, timeout_at};
 
 use crate::limits::{MAX_REPLY, ReplyLimit};
 use crate::reply::success;
 use crate::server::{Connection, KeepAlive, Protocol};
-use crate::template::escaped;
 use crate::{SharedState, Tls};
 pub(crate) use config::HttpClient;
 use config::{HttpBody, HttpRequest};

@@ -7,12 +7,13 @@ use hyper::{HeaderMap, StatusCode};
 use rashomon_core::Value;
 use rashomon_core::client::Attempt;
 use rashomon_core::rpc::{ErrorCode, MISSING, PENDING, RAW_REPLY, RpcError};
+use rashomon_user_text::beginning;
 
 use super::coding::unknown_coding;
 use super::config::{HttpClient, HttpRequest};
 use super::selector::Selector;
 use crate::reply::{success, without_text, wrong_file};
-use crate::{ReplyLimit, SharedState, beginning};
+use crate::{ReplyLimit, SharedState};
 
 /// The reply field that identifies a delivery from a queue. Clients send its value back unchanged. The field
 /// is missing if the queue is empty.
@@ -31,7 +32,7 @@ pub(super) struct HttpReply<'a> {
 
 impl fmt::Display for HttpReply<'_> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let (request, body) = (crate::secrets::redact(self.request), beginning(self.body));
+        let (request, body) = (rashomon_user_text::secrets::redact(self.request), beginning(self.body));
         write!(f, "{request}: status {}: {}", self.status.as_u16(), body.trim_end().replace("\r\n", "\n"))
     }
 }

@@ -3,9 +3,8 @@
 use std::fmt;
 
 use rashomon_core::Value;
+use rashomon_user_text::fields::{Field, ProgramError};
 use serde_json_path::JsonPath;
-
-use crate::fields::{Field, ProgramError};
 
 /// A JSON pointer (RFC 6901) or a JSONPath (RFC 9535). With a `?` at its end, the value may be missing.
 #[derive(Clone, Debug)]

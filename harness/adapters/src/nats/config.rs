@@ -3,16 +3,16 @@
 use std::sync::Arc;
 
 use rashomon_core::rpc::RequestExample;
+use rashomon_user_text::Template;
+use rashomon_user_text::fields::{ProgramError, Table};
 
 use super::Nats;
 use crate::SharedState;
 use crate::adapter::{Adapter, Expand, Login, address};
 use crate::address::Address;
 use crate::error::AdapterError;
-use crate::fields::{ProgramError, Table};
 use crate::requests::RequestType;
 use crate::server::{Endpoint, Server};
-use crate::template::Template;
 
 /// Configuration of NATS JetStream clients, for sets and logs. The mapping of requests is fixed.
 #[derive(Clone, Debug)]

@@ -19,12 +19,12 @@ use base64::prelude::{BASE64_STANDARD, Engine};
 use rashomon_core::Value;
 use rashomon_core::client::Attempt;
 use rashomon_core::rpc::{Body, ErrorCode, RpcError};
+use rashomon_user_text::beginning;
 use serde::Deserialize;
 use serde_json::{Map, json};
 use tokio::net::TcpStream;
 
 use crate::adapter::Login;
-use crate::beginning;
 use crate::json_lines;
 use crate::limits::{MAX_REPLY, ReplyLimit};
 use crate::reply::success;

@@ -4,6 +4,8 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use rashomon_core::rpc::{Body, RequestExample};
+use rashomon_user_text::Template;
+use rashomon_user_text::fields::{Field, ProgramError, Table};
 
 use super::{Postgres, Shape};
 use crate::SharedState;
@@ -11,10 +13,8 @@ use crate::adapter::{Adapter, Expand, Login, address};
 use crate::address::Address;
 use crate::client_keys::{POSTGRES, POSTGRES_REQUEST};
 use crate::error::AdapterError;
-use crate::fields::{Field, ProgramError, Table};
 use crate::requests::{RequestType, RequestTypes, defined};
 use crate::server::{Endpoint, Server};
-use crate::template::Template;
 
 /// Configuration of PostgreSQL clients, which send requests as SQL statements.
 #[derive(Clone, Debug)]

@@ -15,6 +15,7 @@ use postgres_protocol::message::frontend;
 use rashomon_core::Value;
 use rashomon_core::client::Attempt;
 use rashomon_core::rpc::{Body, ErrorCode, RpcError};
+use rashomon_user_text::plain;
 use tokio::net::TcpStream;
 
 use crate::limits::{MAX_REPLY, ReplyLimit};
@@ -22,7 +23,6 @@ use crate::reply::{success, wrong_file};
 use crate::server::{Connection, Protocol};
 use crate::shared_state::{Seen, SharedState};
 use crate::stream::{self, CHUNK};
-use crate::template::plain;
 pub(crate) use config::PostgresClient;
 use config::{PostgresRequest, Statement, Transaction};
 use error::{ServerError, unreplicated_commit};

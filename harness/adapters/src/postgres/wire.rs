@@ -9,9 +9,9 @@ use postgres_protocol::message::backend::{DataRowBody, RowDescriptionBody};
 use postgres_protocol::message::frontend;
 use postgres_protocol::{IsNull, Oid};
 use rashomon_core::Value;
+use rashomon_user_text::{Template, plain};
 
 use crate::reply::{with_numbers, without_text};
-use crate::template::{Template, plain};
 
 /// The type `boolean`.
 const BOOLEAN: Oid = 16;

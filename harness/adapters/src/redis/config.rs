@@ -5,6 +5,8 @@ use std::sync::Arc;
 
 use rashomon_core::Value;
 use rashomon_core::rpc::RequestExample;
+use rashomon_user_text::Template;
+use rashomon_user_text::fields::{Field, ProgramError, Table};
 
 use super::Redis;
 use crate::SharedState;
@@ -12,10 +14,8 @@ use crate::adapter::{Adapter, Expand, Login, address};
 use crate::address::Address;
 use crate::client_keys::{REDIS, REDIS_REQUEST};
 use crate::error::AdapterError;
-use crate::fields::{Field, ProgramError, Table};
 use crate::requests::{RequestType, RequestTypes, defined};
 use crate::server::{Endpoint, Server};
-use crate::template::Template;
 
 /// Configuration of Redis clients.
 #[derive(Clone, Debug)]
@@ -112,10 +112,10 @@ impl Adapter for RedisClient {
 
 #[cfg(test)]
 mod tests {
+    use rashomon_user_text::fields::Source;
     use serde_json::json;
 
     use super::*;
-    use crate::fields::Source;
     use crate::requests::register;
 
     #[test]

@@ -141,7 +141,8 @@ enum Resp {
 
 /// Parses the reply at the beginning of `input` and removes it.
 fn parse(input: &mut &[u8], depth: usize) -> Result<Resp, Unparsed> {
-    let invalid = |line: &[u8]| Unparsed::Invalid(format!("unparsable reply: {}", crate::beginning(line)));
+    let invalid =
+        |line: &[u8]| Unparsed::Invalid(format!("unparsable reply: {}", rashomon_user_text::beginning(line)));
     let end = input.windows(2).position(|pair| pair == b"\r\n").ok_or(Unparsed::Incomplete)?;
     let line = &input[..end];
     *input = &input[end + 2..];

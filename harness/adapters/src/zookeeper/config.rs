@@ -3,6 +3,8 @@
 use std::sync::Arc;
 
 use rashomon_core::rpc::RequestExample;
+use rashomon_user_text::Template;
+use rashomon_user_text::fields::{ProgramError, Table};
 
 use super::ZooKeeper;
 use super::sessions::Node;
@@ -10,10 +12,8 @@ use crate::SharedState;
 use crate::adapter::{Adapter, Expand, address};
 use crate::address::Address;
 use crate::error::AdapterError;
-use crate::fields::{ProgramError, Table};
 use crate::requests::RequestType;
 use crate::server::{Endpoint, Server};
-use crate::template::Template;
 
 /// Configuration of ZooKeeper clients. The mapping of requests is fixed.
 #[derive(Debug)]

@@ -119,7 +119,7 @@ impl Protocol for ZooKeeper {
         match field("type").as_str() {
             Some("read") => self.read(connection, field("session").as_u64().unwrap_or_default(), &path).await,
             Some("write") => {
-                let seen = connection.write(&path, &crate::plain(field("value"))).await?;
+                let seen = connection.write(&path, &rashomon_user_text::plain(field("value"))).await?;
                 self.shared.note(field("session").as_u64().unwrap_or_default(), seen);
                 Ok(success("write_ok", []))
             }
@@ -231,7 +231,7 @@ impl ZooKeeperConnection {
     async fn cas(&mut self, path: &str, from: &Value, to: &Value) -> Result<Attempt, Attempt> {
         let item = self.get(path).await?;
         if item.value == *from {
-            let to = crate::plain(to);
+            let to = rashomon_user_text::plain(to);
             let reply = if item.version < 0 {
                 self.change(CREATE, create(path, &to, PERSISTENT)).await?
             } else {

@@ -219,7 +219,7 @@ fn watches(seen: i64, paths: &Value) -> Frame {
 
 async fn send(connection: &mut ZooKeeperConnection, request: &Value) -> Result<Reply, String> {
     let path = request["path"].as_str().unwrap_or("/");
-    let value = crate::plain(&request["value"]);
+    let value = rashomon_user_text::plain(&request["value"]);
     let watch = u8::from(request["watch"] == true);
     let frame = Frame::default().text(path);
     let (kind, frame) = match request["type"].as_str() {

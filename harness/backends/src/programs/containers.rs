@@ -14,7 +14,8 @@ use rashomon_sandbox::container::command::{command as container_command, content
 use rashomon_sandbox::container::root::Place;
 use rashomon_sandbox::context::NodeCommands;
 use rashomon_sandbox::line::CommandLine;
-use rashomon_system_file::{CommandTemplate, Container, Mount, MountUser, NodeContext, secrets};
+use rashomon_system_file::{CommandTemplate, Container, Mount, MountUser, NodeContext};
+use rashomon_user_text::secrets;
 
 use super::disks::Disks;
 use crate::config::Config;

@@ -19,7 +19,7 @@ use rashomon_process::machine::{Machine, Pending};
 use rashomon_process::notice::Notices;
 use rashomon_sandbox::container::root::Place;
 use rashomon_sandbox::disk::{Disk, damage};
-use rashomon_system_file::secrets;
+use rashomon_user_text::secrets;
 
 use super::evidence::{self, Evidence, Files};
 use super::mounted::MountedDisk;

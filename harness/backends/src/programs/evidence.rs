@@ -17,7 +17,7 @@ use rashomon_process::logging::OrLog;
 use rashomon_process::machine::Machine;
 use rashomon_sandbox::disk::snapshot;
 use rashomon_sandbox::redactor::UNMASKED_COPY;
-use rashomon_system_file::secrets;
+use rashomon_user_text::secrets;
 use serde_json::json;
 
 use super::mounted::MountedDisk;

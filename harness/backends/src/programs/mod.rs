@@ -38,7 +38,8 @@ use rashomon_sandbox::line::CommandLine;
 use rashomon_sandbox::messages::SupervisedProgram;
 use rashomon_sandbox::node_process::NodeProcess;
 use rashomon_sandbox::redactor::Redactor;
-use rashomon_system_file::{BackendCapabilities, CommandTemplate, NodeContext, secrets};
+use rashomon_system_file::{BackendCapabilities, CommandTemplate, NodeContext};
+use rashomon_user_text::secrets;
 
 use crate::backend::{Change, Exit, Kill, NodeBackend, POLL, Situation};
 use crate::config::Config;

@@ -149,7 +149,7 @@ pub(crate) fn run(arguments: &TestArguments) -> Result<Exit, CommandError> {
             return Err(CommandError::usage(&"--pcap needs packets, which only `--fabric tun` has"));
         }
     }
-    if arguments.pcap && rashomon_system_file::secrets::are_used() {
+    if arguments.pcap && rashomon_user_text::secrets::are_used() {
         return Err(CommandError::usage(
             &"--pcap would record the secrets of the system file, its settings or its login",
         ));

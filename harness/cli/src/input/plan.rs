@@ -4,11 +4,11 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
+pub(crate) use rashomon_core::shell::quoted;
 use rashomon_plan::system_files::portable;
 use rashomon_plan::{Demands, Environment, Plan, PlanError, PlanFile, Schedule, System, registry, schedule};
 use rashomon_run::{LOCAL_MACHINE, read_program};
 use rashomon_system_file::Program;
-pub(crate) use rashomon_system_file::quoted;
 
 use super::flags::PlanArguments;
 use super::words::conceal_settings;
@@ -270,7 +270,7 @@ pub(crate) fn command_for(verb: &str, systems: &[String], arguments: &PlanArgume
     let file = arguments.plan.as_ref().map(|file| resolved(file.as_ref()).display().to_string());
     let mut words = [&[program(), verb.to_owned()], systems].concat();
     words.extend(PlanArguments { plan: file, ..arguments.clone() }.words());
-    rashomon_system_file::join_command(words)
+    rashomon_core::shell::join_command(words)
 }
 
 /// Resolves symbolic links, since `runs/latest` will later point to another run.

@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 use std::ffi::OsString;
 use std::sync::LazyLock;
 
-use rashomon_system_file::secrets;
+use rashomon_user_text::secrets;
 
 /// The flags that take `NAME=VALUE`. Only the second takes a list.
 const SET: &str = "--set";

@@ -9,7 +9,8 @@ use clap::parser::ValueSource;
 use rashomon_plan::registry::split_variant;
 use rashomon_plan::{Demands, Environment, PlanError};
 use rashomon_results::Baseline;
-use rashomon_system_file::{Program, secrets};
+use rashomon_system_file::Program;
+use rashomon_user_text::secrets;
 
 use super::files::Files;
 use super::privileges::{self, Privileges, Rule};

@@ -36,7 +36,7 @@ fn files_below(folder: &Path) -> Vec<PathBuf> {
 fn every_shipped_file_is_valid() {
     // Some files name a built-in system file as their `base`.
     crate::parsers::bodies::register_builtin();
-    rashomon_system_file::secrets::define("PASSWORD", "planted-password");
+    rashomon_user_text::secrets::define("PASSWORD", "planted-password");
     let (validate, mut count) = (validator(system_file_schema()), 0);
     let folders =
         ["systems", "examples", "harness", "docs", ".ci"].map(|name| files_below(&root().join(name)));

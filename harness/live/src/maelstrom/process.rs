@@ -9,7 +9,6 @@ use std::path::Path;
 use std::process::{Child, ChildStdin, ChildStdout, ExitStatus};
 use std::time::Duration;
 
-use rashomon_adapters::secrets;
 use rashomon_core::{NodeId, excerpt};
 use rashomon_linux::tree;
 use rashomon_process::clock::Clock;
@@ -18,6 +17,7 @@ use rashomon_process::subprocess::Subprocess;
 use rashomon_sandbox::line::{CommandLine, PROGRAM_VARIABLE};
 use rashomon_sandbox::log_watch::LogWatch;
 use rashomon_sandbox::messages::PipedProgram;
+use rashomon_user_text::secrets;
 use rustix::io::ioctl_fionbio;
 use rustix::process::{Pid, PidfdFlags, pidfd_open};
 

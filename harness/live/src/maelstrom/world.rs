@@ -334,7 +334,7 @@ impl MaelstromWorld {
     /// receiver.
     fn receive(&mut self, node: NodeId, text: Vec<u8>) -> Result<(), (String, Vec<u8>)> {
         if self.config.shows.sent {
-            let shown = rashomon_adapters::secrets::redact(&String::from_utf8_lossy(&text));
+            let shown = rashomon_user_text::secrets::redact(&String::from_utf8_lossy(&text));
             eprintln!("{node} sent {}", rashomon_core::inert(&shown, false));
         }
         let message = match Message::parse(&text) {

@@ -226,7 +226,7 @@ impl CustomFaults {
             impacts.describe(command.id, failure.clone());
         }
         if command.entry.is_some() {
-            let run = rashomon_adapters::quoted(&self.config.dir.to_string_lossy());
+            let run = rashomon_core::shell::quoted(&self.config.dir.to_string_lossy());
             self.failures.push(format!("{failure}\n`rashomon heal {run}` tries again"));
         } else if command.has_started {
             self.failures.push(failure);

@@ -10,12 +10,12 @@ use std::os::linux::net::SocketAddrExt;
 use std::os::unix::net::{self, UnixDatagram};
 use std::path::{Path, PathBuf};
 
-use rashomon_adapters::Template;
 use rashomon_backends::Nodes;
 use rashomon_core::{FabricKind, NodeId, WorldError};
 use rashomon_process::doing;
 use rashomon_sandbox::probe;
 use rashomon_system_file::{ClientProtocol, NodeCondition, NodeContext};
+use rashomon_user_text::Template;
 use rustix::io::Errno;
 use rustix::net::{AddressFamily, SocketAddrUnix, SocketFlags, SocketType};
 

@@ -5,12 +5,13 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use rashomon_adapters::{ClientProtocol, secrets};
+use rashomon_adapters::ClientProtocol;
 use rashomon_backends::Node;
 use rashomon_core::{Time, WorldError};
 use rashomon_process::job::{Job, JobResult};
 use rashomon_sandbox::probe::probe;
 use rashomon_system_file::NodeContext;
+use rashomon_user_text::secrets;
 
 use super::ports::open_ports;
 use super::progress::{Progress, describe_start_timeout};

@@ -5,7 +5,7 @@
 
 use rashomon_core::{MessagePoint, MessageRole, Value};
 use rashomon_process::trace::Label;
-use rashomon_system_file::secrets;
+use rashomon_user_text::secrets;
 
 use super::classes::{ends_message, is_login_class};
 use super::http2::Frames;

@@ -4,7 +4,7 @@
 //! first word that suggests a login, and binary messages contribute no text except SQL and the
 //! [formats](super::formats) that can be decoded.
 
-use rashomon_system_file::secrets;
+use rashomon_user_text::secrets;
 
 use super::formats;
 use super::http2::Frames;

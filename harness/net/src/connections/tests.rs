@@ -220,7 +220,7 @@ fn a_machine_without_power_sends_no_fin_but_answers_with_a_reset() {
 
 #[test]
 fn continuations_retransmissions_secrets_and_answers_to_prompts_make_no_name() {
-    rashomon_system_file::secrets::hide("WORD", "abracadabra");
+    rashomon_user_text::secrets::hide("WORD", "abracadabra");
     let mut pair = Pair::new();
     pair.send(CALLER, Control::None, b"open abracadabra ");
     pair.send(CALLER, Control::Push, b"rest\n");

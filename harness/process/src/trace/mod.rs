@@ -11,11 +11,11 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 use std::{fs, io};
 
-use rashomon_adapters::secrets;
 use rashomon_core::switch::Fate;
 use rashomon_core::{
     AnswerKind, AnySystem, EndCause, Link, NodeId, Time, TraceEvent, is_transport, plain_debug,
 };
+use rashomon_user_text::secrets;
 
 use crate::clock::Clock;
 use queue::{Entry, Queue};

@@ -11,7 +11,8 @@ use rashomon_core::generator::{Generator, GeneratorContext, Invocation, Next};
 use rashomon_core::rpc::Body;
 use rashomon_core::{Kind, Op, Rng, Value, unknown};
 use rashomon_live::command::{LineProtocol, Task};
-use rashomon_system_file::{CustomOperation, CustomWorkload, Domain, plain};
+use rashomon_system_file::{CustomOperation, CustomWorkload, Domain};
+use rashomon_user_text::plain;
 use rashomon_workloads::{Request, Workload};
 use serde_json::json;
 
@@ -124,9 +125,8 @@ impl Clients {
             .insert(line_protocol)
             .ask(&self.redactions.restore(question).to_string())
             .map_err(|error| error.to_string())?;
-        let wrong = |reason: &str| {
-            format!("printed `{:.200}`: {reason}", rashomon_system_file::secrets::redact(&line))
-        };
+        let wrong =
+            |reason: &str| format!("printed `{:.200}`: {reason}", rashomon_user_text::secrets::redact(&line));
         let answer = rashomon_core::json::parse(&line).map_err(|_| wrong("that is not JSON"))?;
         if answer.is_null() {
             return Ok(None);

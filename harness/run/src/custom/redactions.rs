@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use rashomon_core::Value;
-use rashomon_system_file::secrets;
+use rashomon_user_text::secrets;
 
 /// The original of each string that was redacted in one run. Clones share them.
 #[derive(Clone, Default)]

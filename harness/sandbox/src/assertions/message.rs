@@ -1,7 +1,7 @@
 //! Parses one message of an Antithesis SDK, which is a JSON object with a single field.
 
-use rashomon_adapters::{beginning, secrets};
 use rashomon_core::{Assertion, AssertionKind, AssertionStatus, Map, ProbeRecord, Value};
+use rashomon_user_text::{beginning, secrets};
 
 /// The name of the field that marks a message as an assertion.
 pub(super) const ASSERTION: &str = "antithesis_assert";

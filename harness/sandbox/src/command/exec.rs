@@ -79,6 +79,9 @@ pub fn run(node: &Path, words: &[String]) -> io::Result<ExitStatus> {
         move_into_thread_name_spaces(std::os::fd::AsFd::as_fd(&process), others)?;
     }
     line.command().status().map_err(|error| {
-        io::Error::other(format!("`{}` cannot be run: {error}", rashomon_adapters::join_command(&line.words)))
+        io::Error::other(format!(
+            "`{}` cannot be run: {error}",
+            rashomon_core::shell::join_command(&line.words)
+        ))
     })
 }

@@ -10,9 +10,9 @@ use std::path::{Path, PathBuf};
 use std::sync::atomic::AtomicBool;
 use std::time::Duration;
 
-use rashomon_adapters::secrets;
 use rashomon_core::format::{VERSION, check_version};
 use rashomon_system_file::PlainPaths;
+use rashomon_user_text::secrets;
 use serde::{Deserialize, Serialize};
 
 use super::task::{Processes, Task, TaskError};
@@ -97,7 +97,7 @@ pub fn heal(path: &Path, executable: &Path) -> Result<String, TaskError> {
     let mut entry: Entry = serde_json::from_slice(&text).map_err(|error| wrong(&error))?;
     check_version("active fault", entry.version).map_err(|reason| wrong(&reason))?;
     let _links = entry.renew_paths(executable).map_err(|error| wrong(&error))?;
-    let shown = rashomon_adapters::join_command(&entry.heal.words);
+    let shown = rashomon_core::shell::join_command(&entry.heal.words);
     for text in strings(&mut entry.heal) {
         *text = secrets::reveal(text).map_err(|reason| wrong(&reason))?;
     }

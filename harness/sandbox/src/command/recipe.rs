@@ -3,10 +3,12 @@
 use std::collections::BTreeMap;
 use std::path::Path;
 
-use rashomon_adapters::{ClientProtocol, quoted, secrets};
+use rashomon_adapters::ClientProtocol;
 use rashomon_core::NodeId;
 use rashomon_core::TestCommand::{Load, Verify};
+use rashomon_core::shell::quoted;
 use rashomon_system_file::{FileTemplate, IgnoredFiles, NodeContext, PlainPaths, Program, example_addresses};
+use rashomon_user_text::secrets;
 
 use crate::context::NodeCommands;
 use crate::line::CommandLine;

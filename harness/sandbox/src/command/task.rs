@@ -13,7 +13,6 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::mpsc::channel;
 use std::time::Duration;
 
-use rashomon_adapters::{beginning, secrets, split_command};
 use rashomon_core::{TestFailure, excerpt};
 use rashomon_linux::privileges::drop_capabilities;
 use rashomon_linux::{namespace, tree};
@@ -21,6 +20,7 @@ use rashomon_process::logging::OrLog;
 use rashomon_process::stalls::Stopwatch;
 use rashomon_process::subprocess::Subprocess;
 use rashomon_system_file::{CommandTemplate, PlainPaths, Program, describe};
+use rashomon_user_text::{beginning, secrets, split_command};
 use rustix::event::{PollFd, PollFlags, Timespec, poll};
 use rustix::fs::{FallocateFlags, MemfdFlags, fallocate, memfd_create};
 use rustix::io::Errno;

@@ -11,11 +11,11 @@ use std::os::unix::process::CommandExt;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 
-use rashomon_adapters::secrets;
 use rashomon_linux::{Ids, doing};
 use rashomon_process::privileges;
 use rashomon_process::subprocess::Subprocess;
 use rashomon_system_file::{Description, Engine};
+use rashomon_user_text::secrets;
 use rustix::process::geteuid;
 use serde::{Deserialize, Serialize};
 

@@ -81,7 +81,7 @@ impl Damage {
                 format!("flipped a bit of {} at each of the offsets {}", path.display(), places.join(" "))
             };
             file.sync_all()?;
-            let description = rashomon_system_file::secrets::redact(&description);
+            let description = rashomon_user_text::secrets::redact(&description);
             return Ok(Some(Damage { description, path, length, offset, before, after }));
         }
         Ok(None)

@@ -22,7 +22,7 @@ use rashomon_disk::{Control, Crash, Event, Server, UserId};
 use rashomon_linux::namespace::own_mounts;
 use rashomon_process::machine::Machine;
 use rashomon_process::subprocess::Subprocess;
-use rashomon_system_file::secrets;
+use rashomon_user_text::secrets;
 use rustix::fs::CWD;
 use rustix::io::Errno;
 use rustix::mount::{

@@ -4,7 +4,7 @@ use std::io;
 use std::path::Path;
 
 use rashomon_process::subprocess::{SubprocessError, doing};
-use rashomon_system_file::secrets;
+use rashomon_user_text::secrets;
 
 use super::SECRETS;
 

@@ -10,7 +10,7 @@ use std::path::{Path, PathBuf};
 
 use rashomon_disk::{Entry, Snapshot};
 use rashomon_linux::below::{open_below, open_folder, walk};
-use rashomon_system_file::secrets;
+use rashomon_user_text::secrets;
 use rustix::fs::{FileType, Mode, OFlags, SeekFrom, mkdirat, readlinkat, seek, symlinkat};
 use rustix::io::Errno;
 

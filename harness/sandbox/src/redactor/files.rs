@@ -5,10 +5,10 @@ use std::io::{self, Read};
 use std::os::unix::fs::{FileExt, PermissionsExt};
 use std::path::{Path, PathBuf};
 
-use rashomon_adapters::secrets;
 use rashomon_linux::below::{open_below, open_folder};
 use rashomon_process::logging::OrLog;
 use rashomon_system_file::NodeContext;
+use rashomon_user_text::secrets;
 use rustix::fs::OFlags;
 use serde::{Deserialize, Serialize};
 

@@ -11,10 +11,10 @@ use std::os::unix::process::CommandExt;
 use std::path::Path;
 use std::process::{Child, Command, Stdio};
 
-use rashomon_adapters::secrets;
 use rashomon_process::logging::OrLog;
 use rashomon_process::subprocess::Subprocess;
 use rashomon_system_file::NodeContext;
+use rashomon_user_text::secrets;
 
 use files::NodeFiles;
 

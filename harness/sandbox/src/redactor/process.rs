@@ -3,8 +3,8 @@
 use std::fs;
 use std::io;
 
-use rashomon_adapters::secrets;
 use rashomon_process::subprocess::{SubprocessError, doing};
+use rashomon_user_text::secrets;
 use rustix::event::{PollFd, PollFlags, Timespec, poll};
 use rustix::process::{Pid, PidfdFlags, pidfd_open};
 

@@ -258,7 +258,7 @@ impl SupervisedProgram {
 
 /// A command as one line of the log, which Bash would run with the same arguments.
 fn shown(line: &CommandLine) -> String {
-    rashomon_adapters::join_command(&line.words).replace('\n', r"'$'\n''")
+    rashomon_core::shell::join_command(&line.words).replace('\n', r"'$'\n''")
 }
 
 /// A command whose output goes to the standard error of this process, which the harness reads.

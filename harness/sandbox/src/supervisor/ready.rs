@@ -5,11 +5,11 @@ use std::io::{self, Read, Seek, SeekFrom};
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
-use rashomon_adapters::secrets;
 use rashomon_process::clock::Clock;
 use rashomon_process::logging::OrLog;
 use rashomon_process::output::{SUPERVISOR_PREFIX, append_note, without_time};
 use rashomon_process::stalls::StallMonitor;
+use rashomon_user_text::secrets;
 use regex_lite::Regex;
 
 use crate::messages::Ready;

@@ -20,9 +20,9 @@ use std::path::{Path, PathBuf};
 use std::rc::Rc;
 use std::sync::Arc;
 
-use rashomon_adapters::fields::{Field, ProgramError, Scope, Table};
-use rashomon_adapters::secrets;
 use rashomon_core::unknown;
+use rashomon_user_text::fields::{Field, ProgramError, Scope, Table};
+use rashomon_user_text::secrets;
 use regex_lite::Regex;
 use serde::Deserialize;
 use serde_json::{Value, json};
@@ -93,7 +93,7 @@ impl Project {
         if Project::find(Path::new(".")) == Some(Path::new(".").join(&list)) {
             return "rashomon new test.toml".to_owned();
         }
-        format!("rashomon new test.toml --compose {}", crate::quoted(&list))
+        format!("rashomon new test.toml --compose {}", rashomon_core::shell::quoted(&list))
     }
 
     /// Reads a project, and registers the secrets among its variables. Values that occur in `public` are not

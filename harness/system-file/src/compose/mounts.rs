@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::path::Path;
 
-use rashomon_adapters::secrets;
+use rashomon_user_text::secrets;
 
 use super::Service;
 use super::config::{

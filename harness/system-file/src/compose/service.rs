@@ -6,7 +6,7 @@
 use std::collections::BTreeMap;
 use std::net::IpAddr;
 
-use rashomon_adapters::secrets;
+use rashomon_user_text::secrets;
 use rustix::thread::CapabilitySet;
 use serde::Serialize;
 

@@ -8,7 +8,7 @@ use std::collections::BTreeSet;
 use std::io;
 use std::path::{Path, PathBuf};
 
-use rashomon_adapters::secrets;
+use rashomon_user_text::secrets;
 use regex_lite::Regex;
 use serde_json::Value;
 

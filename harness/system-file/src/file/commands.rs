@@ -2,9 +2,10 @@
 
 use std::time::Duration;
 
-use rashomon_adapters::fields::{Field, ProgramError};
-use rashomon_adapters::{ClientProtocol, Template, Tls};
+use rashomon_adapters::{ClientProtocol, Tls};
 use rashomon_core::FaultKind;
+use rashomon_user_text::Template;
+use rashomon_user_text::fields::{Field, ProgramError};
 use regex_lite::Regex;
 
 use super::keys::{CONDITION, FAULT};
@@ -78,7 +79,7 @@ fn spaced_placeholder(field: &Field) -> Option<String> {
     let has_spaces = |word: &str| {
         field.parse_template(word, &[]).is_ok_and(|value| value.expand(|_| "").contains(char::is_whitespace))
     };
-    let mut words = rashomon_adapters::split_command(text).ok()?.into_iter();
+    let mut words = rashomon_user_text::split_command(text).ok()?.into_iter();
     words.find(|word| word.starts_with('{') && word.ends_with('}') && is_unquoted(word) && has_spaces(word))
 }
 

@@ -2,8 +2,8 @@
 
 use std::collections::BTreeMap;
 
-use rashomon_adapters::fields::{Field, ProgramError, Scope, Table};
-use rashomon_adapters::secrets;
+use rashomon_user_text::fields::{Field, ProgramError, Scope, Table};
+use rashomon_user_text::secrets;
 
 use super::Folder;
 

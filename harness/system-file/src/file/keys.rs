@@ -1,8 +1,11 @@
 //! The keys of a system file, except those of `[client]`. Links are relative to `docs/reference`.
 
-use rashomon_adapters::fields::Shape::{self, Any, Choice, Either, Entries, Flag, List, Number, Table, Text};
-use rashomon_adapters::fields::names;
-use rashomon_adapters::{CLIENT, keys};
+use rashomon_adapters::CLIENT;
+use rashomon_user_text::fields::Shape::{
+    self, Any, Choice, Either, Entries, Flag, List, Number, Table, Text,
+};
+use rashomon_user_text::fields::names;
+use rashomon_user_text::keys;
 
 const TEXTS: Shape = List(&Text);
 const ONE_OR_MORE: Shape = Either(&[Text, TEXTS]);

@@ -1,7 +1,7 @@
 //! `[[known]]`: the findings that a user has accepted.
 
-use rashomon_adapters::fields::{Field, ProgramError};
 use rashomon_core::{FaultKind, NodePhase, unknown};
+use rashomon_user_text::fields::{Field, ProgramError};
 use regex_lite::Regex;
 
 use crate::Program;

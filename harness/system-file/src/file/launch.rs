@@ -3,10 +3,10 @@
 
 use std::time::Duration;
 
-use rashomon_adapters::Template;
-use rashomon_adapters::fields::{Field, ProgramError, Table};
 use rashomon_core::{FaultKind, Wipes, unknown};
 use rashomon_linux::signals;
+use rashomon_user_text::Template;
+use rashomon_user_text::fields::{Field, ProgramError, Table};
 
 use super::commands::{CommandTemplate, Pattern};
 use super::keys::CONTAINER;

@@ -5,8 +5,8 @@ use std::fs::File;
 use std::path::{Path, PathBuf};
 use std::rc::Rc;
 
-use rashomon_adapters::fields::{Field, ProgramError, Scope, Source, Table};
 use rashomon_core::{text, unknown};
+use rashomon_user_text::fields::{Field, ProgramError, Scope, Source, Table};
 
 use super::keys::FILE;
 use super::{credentials, role_bases};

@@ -16,10 +16,10 @@ pub(super) mod workload;
 use std::sync::Arc;
 use std::time::Duration;
 
-use rashomon_adapters::fields::{Field, ProgramError, Table};
 use rashomon_adapters::{CLIENT, ClientProtocol, ValueSize};
 use rashomon_core::recovery::Share;
 use rashomon_core::unknown;
+use rashomon_user_text::fields::{Field, ProgramError, Table};
 
 use super::definition::{Durable, PlanDefault, Program, WorkloadRequests};
 use super::image::ExportImage;
@@ -182,7 +182,7 @@ fn expected_errors(field: &Field) -> Result<Share, ProgramError> {
 
 /// Reads a string that will appear in results, and redacts its secrets.
 fn public(field: &Field) -> Result<String, ProgramError> {
-    field.text().map(|text| rashomon_adapters::secrets::redact_known(&text))
+    field.text().map(|text| rashomon_user_text::secrets::redact_known(&text))
 }
 
 /// Reads a value of `[defaults]`. A string such as `"{rate}"` becomes a number if the setting is a number.

@@ -2,9 +2,9 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use rashomon_adapters::Template;
-use rashomon_adapters::fields::{Field, ProgramError, Table};
 use rashomon_core::FaultKind;
+use rashomon_user_text::Template;
+use rashomon_user_text::fields::{Field, ProgramError, Table};
 
 use super::commands::CommandTemplate;
 use super::keys::{CONTAINER, PROCESS};

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use rashomon_adapters::fields::{Field, ProgramError, Table};
+use rashomon_user_text::fields::{Field, ProgramError, Table};
 
 use super::Folder;
 

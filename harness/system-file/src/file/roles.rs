@@ -2,9 +2,10 @@
 
 use std::time::Duration;
 
-use rashomon_adapters::fields::{Field, ProgramError, Table};
-use rashomon_adapters::{ClientProtocol, Template};
+use rashomon_adapters::ClientProtocol;
 use rashomon_core::{Value, unknown};
+use rashomon_user_text::Template;
+use rashomon_user_text::fields::{Field, ProgramError, Table};
 
 use super::Folder;
 use super::commands::{CommandTemplate, NodeCondition, Pattern};

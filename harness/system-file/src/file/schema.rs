@@ -1,7 +1,7 @@
 //! The JSON Schema of system files. It is generated from the definitions of their keys, which also drive the
 //! parser. There are no serde types from which it could be derived.
 
-use rashomon_adapters::fields::{Key, Keys, Shape};
+use rashomon_user_text::fields::{Key, Keys, Shape};
 use serde_json::{Value, json};
 
 use super::keys::FILE;

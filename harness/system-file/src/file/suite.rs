@@ -2,8 +2,8 @@
 
 use std::time::Duration;
 
-use rashomon_adapters::fields::{Field, ProgramError};
 use rashomon_core::TestCommand;
+use rashomon_user_text::fields::{Field, ProgramError};
 use rustix::fs::OFlags;
 
 use super::commands::CommandTemplate;
@@ -34,7 +34,7 @@ impl TestSuite {
         })?;
         let command = |field: &Field| {
             let words =
-                rashomon_adapters::split_command(field.raw()?).map_err(|reason| field.error(reason))?;
+                rashomon_user_text::split_command(field.raw()?).map_err(|reason| field.error(reason))?;
             // Reject shell operators. No shell runs the command, so in `a && b` the test `b` would silently
             // become an argument of `a`.
             let is_operator = |word: &&String| {

@@ -3,10 +3,11 @@
 use std::ops::RangeInclusive;
 use std::time::Duration;
 
-use rashomon_adapters::fields::{Field, Key, ProgramError, Shape, Table};
-use rashomon_adapters::{ANY_FIELD, CLIENT, secrets};
+use rashomon_adapters::{ANY_FIELD, CLIENT};
 use rashomon_core::rpc::RequestExample;
 use rashomon_core::{Value, unknown};
+use rashomon_user_text::fields::{Field, Key, ProgramError, Shape, Table};
+use rashomon_user_text::secrets;
 use serde_json::json;
 
 use super::commands::CommandTemplate;

@@ -5,10 +5,10 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
-use rashomon_adapters::Template;
-use rashomon_adapters::fields::{Field, ProgramError, Table};
 use rashomon_core::NodeId;
 use rashomon_linux::privileges::Limit;
+use rashomon_user_text::Template;
+use rashomon_user_text::fields::{Field, ProgramError, Table};
 use rustix::fs::OFlags;
 use rustix::thread::CapabilitySet;
 

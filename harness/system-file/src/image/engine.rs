@@ -6,9 +6,9 @@ use std::process::{Child, Command, Output, Stdio};
 use std::time::Duration;
 
 use indicatif::ProgressBar;
-use rashomon_adapters::secrets;
 use rashomon_core::excerpt;
 use rashomon_linux::doing;
+use rashomon_user_text::secrets;
 use serde::{Deserialize, Serialize};
 
 use super::{HealthCheck, ImageConfig};
@@ -128,7 +128,7 @@ pub(crate) fn output_with(
     wait: impl FnOnce(Child) -> io::Result<Output>,
 ) -> io::Result<String> {
     let words = std::iter::once(command.get_program()).chain(command.get_args());
-    let shown = crate::join_command(words.map(|word| word.to_string_lossy()));
+    let shown = rashomon_core::shell::join_command(words.map(|word| word.to_string_lossy()));
     let child = supervised(command, Background::Stays)
         .stdin(input)
         .stdout(Stdio::piped())

@@ -62,7 +62,7 @@ pub(super) fn write(summary: &Summary, plan: &Plan, original: &Path) -> anyhow::
     let text = report.render(&run, &history(&run)?).context("the run for the bug report cannot be read")?;
     let text = text.replace(&*std::path::absolute(run.path())?.to_string_lossy(), RUN);
     let file = summary.file.with_file_name(FILE);
-    document::write_whole(&file, rashomon_system_file::secrets::redact(&text).as_bytes())?;
+    document::write_whole(&file, rashomon_user_text::secrets::redact(&text).as_bytes())?;
     Ok(file)
 }
 

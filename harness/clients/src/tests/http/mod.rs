@@ -413,7 +413,7 @@ fn a_refused_token_is_renewed_but_its_request_is_not_repeated() {
 fn a_token_that_the_selector_misses_is_not_shown() {
     let replies = [reply(200, r#"{"token":"of-sixteen-bytes"}"#)];
     fail(&scripted(TOKEN, &replies).0.call(1), r#"{"token":"***"}"#);
-    assert_eq!(rashomon_adapters::secrets::redact("of-sixteen-bytes"), "{login.token}");
+    assert_eq!(rashomon_user_text::secrets::redact("of-sixteen-bytes"), "{login.token}");
 }
 
 #[test]

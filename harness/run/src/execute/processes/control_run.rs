@@ -77,7 +77,7 @@ pub(in crate::execute) fn run(
     if !budget.fits(length + wrap_up(length)) {
         let text = format!(
             "the budget had no time for a control run; `rashomon test --replay {}` has one",
-            rashomon_system_file::quoted(&folder.path().to_string_lossy())
+            rashomon_core::shell::quoted(&folder.path().to_string_lossy())
         );
         original.notes.push(Note::new(NoteKind::ControlRun, text));
         return None;

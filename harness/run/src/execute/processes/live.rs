@@ -53,7 +53,7 @@ pub(super) fn run(
         None => None,
     };
     let folder = RunFolder::create_fresh(&settings.out, &plan.system.name)?;
-    rashomon_system_file::secrets::keep_path(&settings.out.join(&plan.system.name));
+    rashomon_user_text::secrets::keep_path(&settings.out.join(&plan.system.name));
     let _log = settings.host.is_real().then(|| start_log(&folder)).transpose()?;
     let links = match plan.system.kind.program().filter(|_| settings.host.is_real()) {
         Some(program) => Links::of_run(program, folder.path(), &settings.executable).map_err(|error| {

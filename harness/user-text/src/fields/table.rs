@@ -132,7 +132,7 @@ impl Table {
     }
 
     /// Like [`Table::take`], for a field whose name is not among the declared keys.
-    pub(crate) fn take_other(&mut self, key: &str) -> Option<Field> {
+    pub fn take_other(&mut self, key: &str) -> Option<Field> {
         let position = self.fields.iter().position(|field| field.name == key)?;
         Some(self.fields.remove(position).within(&self.scope))
     }
@@ -178,11 +178,7 @@ impl Table {
     }
 
     /// The error for an unknown field. It suggests a key or one of `others`.
-    pub(crate) fn unknown<'a>(
-        &self,
-        field: &Field,
-        others: impl IntoIterator<Item = &'a str>,
-    ) -> ProgramError {
+    pub fn unknown<'a>(&self, field: &Field, others: impl IntoIterator<Item = &'a str>) -> ProgramError {
         let known: Vec<&str> = self.keys.map_or_default(Keys::names);
         field.unknown_in(&self.name, &[known, others.into_iter().collect()].concat())
     }

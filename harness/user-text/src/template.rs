@@ -20,7 +20,7 @@ pub(crate) enum Part {
 
 impl Template {
     /// Parses a template. Returns an error for invalid braces.
-    pub(crate) fn parse(text: &str) -> Result<Template, String> {
+    pub fn parse(text: &str) -> Result<Template, String> {
         let (mut parts, mut plain, mut rest) = (Vec::new(), String::new(), text);
         while let Some(at) = rest.find(['{', '}']) {
             plain.push_str(&rest[..at]);
@@ -68,14 +68,14 @@ impl Template {
     }
 
     /// The placeholders that are fields of a request.
-    pub(crate) fn fields(&self) -> impl Iterator<Item = &str> {
+    pub fn fields(&self) -> impl Iterator<Item = &str> {
         self.0
             .iter()
             .filter_map(|part| if let Part::Placeholder(name) = part { Some(name.as_str()) } else { None })
     }
 
     /// Parses a text in which only known names are placeholders.
-    pub(crate) fn parse_known(text: &str, is_known: &dyn Fn(&str) -> bool) -> Template {
+    pub fn parse_known(text: &str, is_known: &dyn Fn(&str) -> bool) -> Template {
         let mut pieces = text.split('{');
         let mut parts = vec![Part::Text(pieces.next().unwrap_or_default().to_owned())];
         for piece in pieces {
@@ -99,12 +99,12 @@ impl Template {
     }
 
     /// Expands the placeholders with the fields of a request.
-    pub(crate) fn of_request(&self, request: &Body) -> String {
+    pub fn of_request(&self, request: &Body) -> String {
         self.expand(|name| plain(field(request, name)))
     }
 
     /// Expands the placeholders with the percent-encoded fields of a request.
-    pub(crate) fn url_of_request(&self, request: &Body) -> String {
+    pub fn url_of_request(&self, request: &Body) -> String {
         self.expand(|name| escaped(&plain(field(request, name))))
     }
 }
@@ -112,17 +112,20 @@ impl Template {
 /// A JSON value with placeholders in its strings. A string that is nothing but one placeholder stands for the
 /// JSON value itself, unless it has the form `{name:text}`.
 #[derive(Clone, Debug, PartialEq)]
-pub(crate) enum JsonTemplate {
+pub enum JsonTemplate {
     /// A value without placeholders.
     Fixed(Value),
+    /// A string with placeholders.
     Text(Template),
+    /// An array.
     List(Vec<JsonTemplate>),
+    /// An object, whose keys may have placeholders too.
     Object(Vec<(Template, JsonTemplate)>),
 }
 
 impl JsonTemplate {
     /// All string templates in the value.
-    pub(crate) fn templates(&self) -> Vec<&Template> {
+    pub fn templates(&self) -> Vec<&Template> {
         match self {
             JsonTemplate::Fixed(_) => Vec::new(),
             JsonTemplate::Text(text) => vec![text],
@@ -134,7 +137,7 @@ impl JsonTemplate {
     }
 
     /// The value, with the fields of a request in place of the placeholders.
-    pub(crate) fn of_request(&self, request: &Body) -> Value {
+    pub fn of_request(&self, request: &Body) -> Value {
         match self {
             JsonTemplate::Fixed(value) => value.clone(),
             JsonTemplate::Text(Template(parts)) if let [Part::Placeholder(name)] = parts.as_slice() => {
@@ -155,27 +158,6 @@ pub fn split_command(text: &str) -> Result<Vec<String>, TemplateError> {
     let words = shlex::split(text)
         .ok_or_else(|| TemplateError("a quote is not closed, or it ends with a backslash".to_owned()))?;
     if words.is_empty() { Err(TemplateError("it is empty".to_owned())) } else { Ok(words) }
-}
-
-/// The reverse of [`split_command`]: a command that a shell splits into exactly these words.
-pub fn join_command<T: AsRef<str>>(words: impl IntoIterator<Item = T>) -> String {
-    words.into_iter().map(|word| quoted(word.as_ref())).collect::<Vec<_>>().join(" ")
-}
-
-/// Quotes a word for the shell, if necessary.
-pub fn quoted(word: &str) -> String {
-    let is_plain = |c: char| c.is_ascii_alphanumeric() || "+-./:@_,=%".contains(c);
-    if !word.is_empty() && word.chars().all(is_plain) {
-        word.to_owned()
-    } else {
-        format!("'{}'", within_quotes(word))
-    }
-}
-
-/// A text as it appears in a [`quoted`] word. It does not depend on the rest of the word, so that a secret
-/// can still be found there.
-pub(crate) fn within_quotes(text: &str) -> String {
-    text.replace('\'', r"'\''")
 }
 
 /// The name in a placeholder such as `{value:text}`.
@@ -201,7 +183,7 @@ pub fn plain(value: &Value) -> String {
 }
 
 /// Percent-encodes every byte that is not unreserved in a URL.
-pub(crate) fn escaped(text: &str) -> String {
+pub fn escaped(text: &str) -> String {
     const ESCAPED: &AsciiSet = &NON_ALPHANUMERIC.remove(b'-').remove(b'.').remove(b'_').remove(b'~');
     utf8_percent_encode(text, ESCAPED).to_string()
 }
@@ -209,6 +191,7 @@ pub(crate) fn escaped(text: &str) -> String {
 #[cfg(test)]
 mod tests {
     use proptest::prelude::*;
+    use rashomon_core::shell::{join_command, quoted};
     use serde_json::json;
 
     use super::*;
@@ -234,14 +217,6 @@ mod tests {
         assert_eq!(json("{value:text}"), json!("3"));
         assert_eq!(json("v{value}"), json!("v3"));
         assert_eq!(json(""), json!(""));
-    }
-
-    #[test]
-    fn only_words_that_a_shell_would_change_are_quoted() {
-        assert_eq!(
-            join_command(["a=1,2", "my run", "it's", "$HOME", ""]),
-            r"a=1,2 'my run' 'it'\''s' '$HOME' ''"
-        );
     }
 
     #[test]

@@ -24,7 +24,8 @@ pub struct Field {
     /// The name of the TOML type.
     pub(super) kind: &'static str,
     pub(super) content: Content,
-    pub(crate) scope: Rc<Scope>,
+    /// What its placeholders and paths refer to.
+    pub scope: Rc<Scope>,
 }
 
 #[derive(Clone, Debug)]
@@ -206,12 +207,12 @@ impl Field {
     }
 
     /// Like [`Field::json`], for a value that is compared with replies, in which `1.0` is `1`.
-    pub(crate) fn expected_json(&self) -> Result<Value, ProgramError> {
+    pub fn expected_json(&self) -> Result<Value, ProgramError> {
         rashomon_core::json::parse(self.json()?.to_string()).map_err(|error| self.error(error))
     }
 
     /// The value as JSON. Its strings may have placeholders for the request fields in `fields`.
-    pub(crate) fn json_template(&self, fields: &[&str]) -> Result<JsonTemplate, ProgramError> {
+    pub fn json_template(&self, fields: &[&str]) -> Result<JsonTemplate, ProgramError> {
         let below = |field: &Field| {
             Field { name: self.name.clone(), ..field.clone() }.within(&self.scope).json_template(fields)
         };

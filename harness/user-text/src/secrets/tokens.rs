@@ -10,9 +10,10 @@ use memchr::memmem::Finder;
 use super::matcher::{Reach, Span};
 use super::{MIN_LENGTH, encodings};
 
-/// The placeholders of tokens and of cookies.
-pub(crate) const HIDDEN_TOKEN: &str = "{login.token}";
-pub(crate) const HIDDEN_COOKIE: &str = "{login.cookie}";
+/// The placeholder of the token of a login.
+pub const HIDDEN_TOKEN: &str = "{login.token}";
+/// The placeholder of the cookies of a login.
+pub const HIDDEN_COOKIE: &str = "{login.cookie}";
 
 /// Maximum number of token encodings that are remembered per source. The limit is needed because a server may
 /// send a new cookie with each reply.
@@ -28,7 +29,7 @@ struct Token {
 }
 
 /// Announces that logins will add secrets while nodes run.
-pub(crate) fn expect_tokens() {
+pub fn expect_tokens() {
     TOKENS.write().unwrap_or_else(PoisonError::into_inner).get_or_insert_default();
 }
 
@@ -39,7 +40,7 @@ pub fn has_tokens() -> bool {
 
 /// Registers a token or a cookie as a secret. If there are too many, only the oldest tokens of the same
 /// `source` are forgotten, such as earlier values of the same cookie.
-pub(crate) fn hide_token(placeholder: &'static str, source: &str, value: &str) {
+pub fn hide_token(placeholder: &'static str, source: &str, value: &str) {
     let mut all = TOKENS.write().unwrap_or_else(PoisonError::into_inner);
     let all = all.get_or_insert_default();
     let source = if all.len() < MAX_SOURCES || all.contains_key(source) { source } else { placeholder };

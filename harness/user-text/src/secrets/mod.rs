@@ -39,7 +39,7 @@ pub use replace::{
 };
 pub use stream::Stream;
 pub use tokens::has_tokens;
-pub(crate) use tokens::{HIDDEN_COOKIE, HIDDEN_TOKEN, expect_tokens, hide_token};
+pub use tokens::{HIDDEN_COOKIE, HIDDEN_TOKEN, expect_tokens, hide_token};
 pub use variables::{define, hide, hide_unless, read, reveal, variables};
 
 /// Minimum length of a secret that is replaced wherever it occurs. Shorter ones would garble every log.

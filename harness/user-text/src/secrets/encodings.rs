@@ -4,8 +4,9 @@ use base64::Engine;
 use base64::engine::general_purpose::{STANDARD, STANDARD_NO_PAD, URL_SAFE_NO_PAD};
 use percent_encoding::percent_decode_str;
 use rashomon_core::Value;
+use rashomon_core::shell::within_quotes;
 
-use crate::template::{escaped, within_quotes};
+use crate::template::escaped;
 
 /// Minimum length of a value that is looked for in base64. A shorter one would match by chance.
 const MIN_BASE64: usize = 8;
