@@ -19,10 +19,18 @@ const MAX_DESCRIBED: usize = 8;
 /// The part that an OSD plays in the current interval of a group.
 #[derive(Debug)]
 enum Role {
-    /// The OSD follows a primary. Contains the number of changes that it has stored in this interval.
-    Replica(usize),
+    Replica(Following),
     Peering(Peering),
     Primary(Primary),
+}
+
+/// An OSD that follows a primary.
+#[derive(Debug, Default)]
+struct Following {
+    /// The number of changes that it has stored in this interval.
+    count: usize,
+    /// The epoch in which the primary began to pull this copy, and all the changes that it needs.
+    pulled: Option<(Epoch, Vec<Change>)>,
 }
 
 /// One placement group on one OSD, while it handles an input.
@@ -71,13 +79,18 @@ impl Group<'_> {
     }
 
     /// Does what the primary asks, and returns the answer.
-    fn follow(&mut self, count: &mut usize, body: Body, cx: &mut Cx<'_>) -> Option<Body> {
+    fn follow(&mut self, following: &mut Following, body: Body, cx: &mut Cx<'_>) -> Option<Body> {
+        let Following { count, pulled } = following;
         Some(match body {
             Body::Query => Body::Notify { info: self.replica().info(), lease_bound: *self.lease_bound },
             Body::Pull { since, info, offset } => {
                 // Only this primary can change the copy, so every part comes from the same list.
-                let (mut all, backfill) = self.replica().recovery(&info, cx);
-                all.extend(backfill);
+                pulled.take_if(|(other, _)| *other != since);
+                let (_, all) = pulled.get_or_insert_with(|| {
+                    let (mut all, backfill) = self.replica().recovery(&info, cx);
+                    all.extend(backfill);
+                    (since, all)
+                });
                 let changes = batch(all.get(offset..)?, cx);
                 Body::Push { since, offset, is_last: offset + changes.len() == all.len(), changes }
             }
@@ -123,7 +136,7 @@ impl Osd {
     pub(super) fn boot(me: NodeId, config: Config, records: Vec<Record>) -> Osd {
         Osd {
             me,
-            roles: (0..config.groups).map(|_| Role::Replica(0)).collect(),
+            roles: (0..config.groups).map(|_| Role::Replica(Following::default())).collect(),
             // The last process may have granted a lease just before it ended.
             lease_bounds: vec![config.lease_ticks; config.groups],
             map: ClusterMap::restore(config, &records),
@@ -170,7 +183,9 @@ impl Osd {
         for group in 0..self.roles.len() {
             let Interval { first: interval, ref acting, .. } = self.map.current[group];
             if interval > before {
-                if let Role::Primary(_) = std::mem::replace(&mut self.roles[group], Role::Replica(0)) {
+                if let Role::Primary(_) =
+                    std::mem::replace(&mut self.roles[group], Role::Replica(Following::default()))
+                {
                     info!("no longer serving group {group}: interval {interval} has begun");
                     cx.probe(Probe::Leave { group });
                 }
@@ -212,8 +227,8 @@ impl Osd {
     fn on_group_message(&mut self, from: NodeId, id: usize, body: Body, cx: &mut Cx<'_>) {
         let (role, mut group) = self.group(id);
         match role {
-            Role::Replica(count) => {
-                if let Some(answer) = group.follow(count, body, cx) {
+            Role::Replica(following) => {
+                if let Some(answer) = group.follow(following, body, cx) {
                     group.send(from, answer, cx);
                 }
             }

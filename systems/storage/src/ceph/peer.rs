@@ -1,5 +1,7 @@
 //! The stream of changes from a primary to one replica. They arrive once and in order, one batch at a time.
 
+use std::collections::VecDeque;
+
 use rashomon_core::NodeId;
 
 use super::osd::Group;
@@ -16,15 +18,16 @@ pub(super) struct Peer {
     pub(super) progress: Progress,
     /// The number of changes that the replica has stored. `queue` holds the following ones.
     stored: usize,
-    pub(super) queue: Vec<Change>,
+    pub(super) queue: VecDeque<Change>,
     /// The number of ticks since the batch in flight was sent.
     in_flight: Option<u32>,
     /// The rest of its backfill. It enters the queue bit by bit, so that writes do not wait for it.
-    pub(super) backfill: Vec<Change>,
+    pub(super) backfill: VecDeque<Change>,
 }
 
 impl Peer {
     pub(super) fn new(osd: NodeId, queue: Vec<Change>, backfill: Vec<Change>) -> Peer {
+        let (queue, backfill) = (queue.into(), backfill.into());
         Peer { osd, progress: Progress::default(), stored: 0, queue, in_flight: None, backfill }
     }
 

@@ -142,7 +142,7 @@ impl Primary {
     }
 
     fn replicate(&mut self, changes: Vec<Change>, group: &mut Group<'_>, cx: &mut Cx<'_>) {
-        self.peers.iter_mut().for_each(|peer| peer.queue.extend_from_slice(&changes));
+        self.peers.iter_mut().for_each(|peer| peer.queue.extend(changes.iter().cloned()));
         group.change(changes, cx);
     }
 

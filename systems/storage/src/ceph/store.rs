@@ -129,7 +129,7 @@ impl Replica {
 }
 
 /// The first changes, as many as fit into a message.
-pub(super) fn batch(changes: &[Change], cx: &Cx<'_>) -> Vec<Change> {
+pub(super) fn batch<'a>(changes: impl IntoIterator<Item = &'a Change>, cx: &Cx<'_>) -> Vec<Change> {
     let escaped =
         |key: &str| key.bytes().map(|byte| if byte.is_ascii_alphanumeric() { 1 } else { 6 }).sum::<usize>();
     let mut bytes = 0;
@@ -142,7 +142,7 @@ pub(super) fn batch(changes: &[Change], cx: &Cx<'_>) -> Vec<Change> {
         };
         bytes <= BATCH_BYTES
     };
-    changes.iter().take(cx.limit(usize::MAX, 16)).take_while(fits).cloned().collect()
+    changes.into_iter().take(cx.limit(usize::MAX, 16)).take_while(fits).cloned().collect()
 }
 
 #[derive(Debug, Default)]
