@@ -13,6 +13,7 @@ mod text;
 
 pub use model::baseline::{Baseline, Change};
 pub use model::blame::Blame;
+pub use model::command::CommandLine;
 pub use model::findings::{EntryInfo, FindingGroup, RunFinding, Status};
 pub use model::points::{PointCoverage, Tries};
 pub use model::shard::Shard;

@@ -8,11 +8,11 @@ use std::time::{Duration, Instant};
 
 use rashomon_core::FabricKind;
 use rashomon_plan::{Environment, Plan};
-use rashomon_results::{Case, Note, NoteKind, RunInfo, Status, Suite};
+use rashomon_results::{Case, CommandLine, Note, NoteKind, RunInfo, Status, Suite};
 use rashomon_run::progress::{NoObserver, Observer};
 use rashomon_run::{FinishedRun, RunError, Settings, TimeBudget};
 use rashomon_search::side_by_side;
-use rashomon_search::sweep::Sweep;
+use rashomon_search::sweep::{Seeds, Series, Stop};
 
 use crate::exit::{CommandError, Exit, fail};
 use crate::kubernetes::REPEAT_WITH;
@@ -50,7 +50,7 @@ impl Driver {
             })?;
         }
         for plan in &plans {
-            if plan.system.kind.program().is_some_and(|program| !program.capabilities().exclusive) {
+            if plan.system.kind.is_program() && !plan.is_exclusive() {
                 rashomon_live::acquire_disk(plan.disk).map_err(|error| CommandError::harness(&error))?;
             }
         }
@@ -139,7 +139,7 @@ impl Driver {
     }
 
     /// The settings for one run of `plan`. `command` is recorded as the command that repeats the run.
-    pub(crate) fn settings(&self, plan: &Plan, command: &str) -> Settings {
+    pub(crate) fn settings(&self, plan: &Plan, command: &CommandLine) -> Settings {
         // A simulation must not depend on the wall clock.
         let is_simulated = self.environment == Environment::Simulation;
         Settings {
@@ -152,19 +152,21 @@ impl Driver {
 
     /// Appends `--no-known` to `command` if these runs ignore the `[[known]]` entries of the system file.
     /// Without the flag, repeating a run could give another verdict. The same holds for `--kubernetes`.
-    fn repeating(&self, plan: &Plan, command: &str) -> String {
-        let has_entries = plan.system.kind.program().is_some_and(|program| !program.known.is_empty());
-        let has_flag = matches!(command.split(' ').nth(1), Some("test" | "explore"));
-        let flag = if has_entries && has_flag && !self.shared.use_known { " --no-known" } else { "" };
-        let place = std::env::var(REPEAT_WITH).map_or_default(|flags| format!(" {flags}"));
-        format!("{command}{flag}{place}")
+    fn repeating(&self, plan: &Plan, command: &CommandLine) -> CommandLine {
+        let has_flag = matches!(command.verb(), Some("test" | "explore"));
+        let ignores_entries = !plan.system.declared.known.is_empty() && !self.shared.use_known;
+        let place = std::env::var(REPEAT_WITH).ok().and_then(|flags| CommandLine::parse(&flags));
+        command
+            .clone()
+            .with_switch("--no-known", has_flag && ignores_entries)
+            .followed_by(&place.unwrap_or_default())
     }
 
     /// Runs one plan, and writes its folder. Only real processes show their progress to `observer`.
     pub(crate) fn run(
         &self,
         plan: &Plan,
-        command: &str,
+        command: &CommandLine,
         observer: &mut dyn Observer,
     ) -> Result<FinishedRun, RunError> {
         let settings = &self.settings(plan, command);
@@ -179,9 +181,9 @@ impl Driver {
     }
 
     /// The case of a run whose system did not start.
-    pub(crate) fn not_started(&self, name: &str, plan: &Plan, command: &str, reason: String) -> Case {
+    pub(crate) fn not_started(&self, name: &str, plan: &Plan, command: &CommandLine, reason: String) -> Case {
         let mut case = Case::new(name, &rashomon_run::not_run(plan, reason));
-        case.info.command = Some(self.repeating(plan, command));
+        case.info.command = Some(self.repeating(plan, command).to_string());
         case
     }
 
@@ -195,17 +197,10 @@ impl Driver {
         side_by_side(items, self.jobs, &self.interrupted, work, collect);
     }
 
-    /// Returns how many cases a sweep needs if the user has `asked` for that many. With a budget, it needs
-    /// only one, but must not be interrupted.
-    pub(crate) fn required_cases(&self, sweep: &mut Sweep, asked: Option<u64>) -> u64 {
-        let asked = asked.unwrap_or(u64::MAX);
-        if self.shared.budget.left().is_none() {
-            return asked;
-        }
-        if self.is_interrupted() && !sweep.is_over {
-            sweep.errors.push("interrupted before the end of the budget".to_owned());
-        }
-        asked.min(1)
+    /// A series with the budget and the jobs of this command. No run begins after Ctrl-C.
+    pub(crate) fn series(&self, systems: Vec<Seeds>, stop: Stop) -> Series<'_> {
+        let budget = self.shared.budget.clone();
+        Series { systems, budget, jobs: self.jobs, stop, interrupted: &self.interrupted }
     }
 
     /// Says if the budget had no time for all the runs that the user has `asked` for, and if the command has
@@ -225,10 +220,10 @@ impl Driver {
     }
 
     /// Describes all runs so far. `command` repeats them.
-    pub(crate) fn suite_info(&self, first: &Plan, command: &str) -> RunInfo {
+    pub(crate) fn suite_info(&self, first: &Plan, command: &CommandLine) -> RunInfo {
         RunInfo {
             run: Some(self.shared.out.display().to_string()),
-            command: Some(self.repeating(first, command)),
+            command: Some(self.repeating(first, command).to_string()),
             system_version: Some(self.version(first)),
             plan_hash: None,
             ..rashomon_run::info(first).timed(self.elapsed())

@@ -14,16 +14,17 @@ pub fn can_select(plan: &Plan, name: &str) -> bool {
 /// Keeps the trials that match one of the patterns, or all if there is no pattern.
 ///
 /// Fails if the plan times its own faults, or if a pattern matches no trial. That error lists the trials.
-pub fn select_trials(mut plan: Plan, patterns: &[String]) -> Result<Plan, PlanError> {
+pub fn select_trials(plan: Plan, patterns: &[String]) -> Result<Plan, PlanError> {
     if patterns.is_empty() {
         return Ok(plan);
     }
     let wrong = |reason| PlanError { origin: "--only".to_owned(), line: None, reason };
     let roles = plan.roles();
-    let Nemesis::Random(random @ Random { pacing: Pacing::Adaptive(_), .. }) = &mut plan.nemesis else {
+    let Nemesis::Random(mut random @ Random { pacing: Pacing::Adaptive(_), .. }) = plan.nemesis.clone()
+    else {
         return Err(wrong("this plan has no trials: it has timed faults, or none".to_owned()));
     };
-    let trials = selectable_trials(random, &roles);
+    let trials = selectable_trials(&random, &roles);
     let names: Vec<&str> = trials.keys().map(String::as_str).collect();
     let mut selected = BTreeSet::new();
     for pattern in patterns {
@@ -42,7 +43,7 @@ pub fn select_trials(mut plan: Plan, patterns: &[String]) -> Result<Plan, PlanEr
     random.pacing = Pacing::Adaptive(AdaptiveOptions { at_least, only, ..AdaptiveOptions::default() });
     // A selected trial must run even if the plan says that an earlier run has already done it.
     random.learned.trials.clear();
-    Ok(plan)
+    plan.changed(|plan| plan.nemesis = Nemesis::Random(random))
 }
 
 /// Returns the name that equals `pattern`, or else all names that contain every word of `pattern`.
@@ -60,7 +61,7 @@ mod tests {
     use std::time::Duration;
 
     use rashomon_core::{FaultKind, SystemInfo};
-    use rashomon_plan::{Faults, PlanFile, System, SystemKind};
+    use rashomon_plan::{PlanFile, Request, System, SystemKind};
 
     use super::*;
 
@@ -70,11 +71,10 @@ mod tests {
         let info = SystemInfo { name: "store", workloads: &["register"], ..SystemInfo::DEFAULT };
         let system = Some(Arc::new(System::new(SystemKind::Service, &info)));
         let flags = PlanFile { system: Some(info.name.into()), ..PlanFile::default() };
-        let mut plan = Plan::assemble_with(system, flags, None, None, Faults::default(), 1).unwrap();
+        let plan = Request::new(flags).with_system(system).resolve_or(1).unwrap();
         let options = AdaptiveOptions { at_least: AT_LEAST, search: true, ..AdaptiveOptions::default() };
         let kinds = vec![FaultKind::Kill, FaultKind::Pause, FaultKind::Partition];
-        plan.nemesis = Nemesis::Random(Random::new_adaptive(kinds, options));
-        plan
+        plan.changed(|plan| plan.nemesis = Nemesis::Random(Random::new_adaptive(kinds, options))).unwrap()
     }
 
     #[test]

@@ -3,9 +3,9 @@
 use std::borrow::Cow;
 use std::collections::BTreeMap;
 
-use rashomon_core::{DiskKind, Disruption, FabricKind, Fault, FaultKind, Link, Need, NodeId, Target};
+use rashomon_core::{DiskKind, Disruption, FabricKind, Family, Fault, FaultKind, Link, Need, NodeId, Target};
 
-use crate::{ExternalProgram, Machine, System};
+use crate::{Machine, System, SystemKind};
 
 /// A message that explains why a world cannot inject some faults, and what the user can change to get them.
 type Unsupported = Cow<'static, str>;
@@ -39,33 +39,38 @@ pub(crate) struct Capabilities {
     clocks: Result<(), Unsupported>,
     /// Single threads can be held.
     threads: Result<(), Unsupported>,
-    /// See [`Machine::holdable_calls`].
-    pub holdable_calls: fn() -> Vec<&'static str>,
     /// Disks can stop a node at a file operation.
     pub crash_points: Result<(), Unsupported>,
-    /// The faults that pods or hosts cannot get.
-    refusals: BTreeMap<FaultKind, String>,
+    /// The built-in faults that nodes cannot get, if the harness does not supervise their processes.
+    pub refusals: Option<BTreeMap<FaultKind, String>>,
+    pub environment: Environment,
+    pub machine: Machine,
     /// See [`Measure::experiment`](crate::Measure::experiment).
     pub is_experiment: bool,
 }
 
 impl Capabilities {
     /// The simulated world, which supports every fault of reference systems.
-    pub(crate) const SIMULATION: Capabilities = Capabilities {
-        node_links: Ok(()),
-        client_links: Ok(()),
-        power: Ok(()),
-        space: Err(Cow::Borrowed(
-            "only the disk of a program can be full; a reference system has none of limited size",
-        )),
-        disks: Ok(()),
-        clocks: Ok(()),
-        threads: Err(Cow::Borrowed("only the threads of a program can be held; a reference system has none")),
-        holdable_calls: Vec::new,
-        crash_points: Err(Cow::Borrowed("only the disk of a program has them")),
-        refusals: BTreeMap::new(),
-        is_experiment: false,
-    };
+    pub(crate) fn simulation() -> Capabilities {
+        Capabilities {
+            node_links: Ok(()),
+            client_links: Ok(()),
+            power: Ok(()),
+            space: Err(Cow::Borrowed(
+                "only the disk of a program can be full; a reference system has none of limited size",
+            )),
+            disks: Ok(()),
+            clocks: Ok(()),
+            threads: Err(Cow::Borrowed(
+                "only the threads of a program can be held; a reference system has none",
+            )),
+            crash_points: Err(Cow::Borrowed("only the disk of a program has them")),
+            refusals: None,
+            environment: Environment::Simulation,
+            machine: Machine::default(),
+            is_experiment: false,
+        }
+    }
 
     /// The capabilities of this environment and fabric. `disk` is set if the nodes run a program that a
     /// system file describes.
@@ -76,11 +81,18 @@ impl Capabilities {
         fabric: FabricKind,
         disk: Option<DiskKind>,
     ) -> Capabilities {
-        let mut world = Capabilities { holdable_calls: machine.holdable_calls, ..Capabilities::SIMULATION };
+        let mut world = Capabilities { environment, machine, ..Capabilities::simulation() };
         if environment != Environment::Processes {
             return world;
         }
-        if let Some(refusals) = system.kind.external().and_then(ExternalProgram::refusals) {
+        if let SystemKind::Maelstrom = system.kind {
+            let refusal = |kind| Some((kind, refusal_of_maelstrom(kind)?.to_owned()));
+            return Capabilities {
+                refusals: Some(FaultKind::builtin().filter_map(refusal).collect()),
+                ..world
+            };
+        }
+        if let refusals @ Some(_) = system.declared.refusals.clone() {
             let client_links = Err("the links of clients to pods and hosts cannot be cut".into());
             let crash_points = Err("pods and hosts have none".into());
             return Capabilities { client_links, crash_points, refusals, ..world };
@@ -114,7 +126,7 @@ impl Capabilities {
     /// Whether the world can inject faults of this kind. `of_clients` says whether they affect the links of
     /// clients.
     pub(crate) fn supports(&self, kind: FaultKind, of_clients: bool) -> Result<(), String> {
-        if let Some(reason) = self.refusals.get(&kind) {
+        if let Some(reason) = self.refusals.as_ref().and_then(|refusals| refusals.get(&kind)) {
             return Err(reason.clone());
         }
         let support = match kind.spec().needs {
@@ -130,6 +142,20 @@ impl Capabilities {
         };
         support.clone().map_err(Cow::into_owned)
     }
+}
+
+/// Why a program for Maelstrom cannot get a fault, if it cannot.
+fn refusal_of_maelstrom(kind: FaultKind) -> Option<&'static str> {
+    Some(match kind {
+        _ if kind.spec().family == Family::Disk || kind.needs_own_disk() => {
+            "the harness does not control the disk of the program"
+        }
+        FaultKind::SlowNode => "the harness does not control the speed of the program",
+        _ if kind.spec().needs == Need::Clocks => "the program uses the clock of this machine",
+        FaultKind::Membership => "the protocol has no request that changes the members of a cluster",
+        _ if kind.is_operational() => "it needs a program with a system file",
+        _ => return None,
+    })
 }
 
 /// Whether a fault of a plan names the clients.

@@ -4,15 +4,15 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use rashomon_core::{
-    DataLoss, Disruption, Family, Fault, FaultKind, NodeId, ProbeKind, Reconfiguration, Roles, RuledOut,
-    Shape, Target, unknown_of,
+    Disruption, Fault, NodeId, ProbeKind, Reconfiguration, Roles, Shape, Target, unknown_of,
 };
 
-use super::capabilities::{Capabilities, affects_clients, names_clients};
-use super::{
-    Environment, Nemesis, Pacing, ProbeMatch, RecordedFault, Script, ScriptStep, Timed, points, programs,
+use crate::capabilities::{affects_clients, names_clients};
+use crate::support::{Cluster, Reach};
+use crate::{
+    Environment, Nemesis, Pacing, ProbeMatch, Random, RecordedFault, Script, ScriptStep, System, SystemKind,
+    Timed, points, programs, registry,
 };
-use crate::{System, SystemKind, registry};
 
 /// Minimum delay at which a message counts as late rather than slow.
 pub const LEAST_LATE: Duration = Duration::from_millis(100);
@@ -20,9 +20,8 @@ const MAX_NODES: u16 = 32;
 const MAX_SIMULATED_NODES: u16 = 128;
 const MAX_CONCURRENCY: usize = 1000;
 
-/// Checks that the number of nodes is within the limits, and enough for the roles of the system. Returns
-/// the roles.
-pub(super) fn cluster_size(nodes: u16, system: &System, environment: Environment) -> Result<Roles, String> {
+/// Checks that the number of nodes is within the limits, and enough for the roles of the system.
+pub(super) fn cluster_size(nodes: u16, system: &System, environment: Environment) -> Result<(), String> {
     let most = if environment == Environment::Simulation { MAX_SIMULATED_NODES } else { MAX_NODES };
     if !(1..=most).contains(&nodes) {
         return Err(format!(
@@ -30,12 +29,7 @@ pub(super) fn cluster_size(nodes: u16, system: &System, environment: Environment
         ));
     }
     let roles = Roles::assign(&system.roles, &NodeId::first(nodes));
-    roles.map_err(|error| format!("{}: {error}", system.name))
-}
-
-pub(super) fn distinct_bugs(bugs: &[String]) -> Result<(), String> {
-    let distinct: std::collections::BTreeSet<&String> = bugs.iter().collect();
-    if distinct.len() < bugs.len() { Err("a bug is named twice".to_owned()) } else { Ok(()) }
+    roles.map(drop).map_err(|error| format!("{}: {error}", system.name))
 }
 
 pub(super) fn concurrency(clients: usize) -> Result<(), String> {
@@ -53,44 +47,59 @@ pub(super) fn time_limit(limit: Duration) -> Result<(), String> {
     Ok(())
 }
 
-/// Validates a nemesis. An error consists of the token by which the offending line of the plan file is found,
-/// and the reason.
-pub(super) fn nemesis(
+/// Why a nemesis is wrong: the token by which its line in a plan file is found, and the reason.
+pub(super) type Mistake = (String, String);
+
+pub(super) fn interval(random: &Random) -> Result<(), Mistake> {
+    if random.interval().is_some_and(|interval| interval < Duration::from_millis(10)) {
+        return Err(("\"interval\"".into(), "the nemesis interval must be at least 10ms".into()));
+    }
+    Ok(())
+}
+
+/// Checks all of a random nemesis but its interval and its kinds.
+pub(super) fn random_options(
     nemesis: &Nemesis,
-    system: &System,
-    nodes: u16,
-    world: &Capabilities,
-) -> Result<(), (String, String)> {
-    let kind_fits = |kind, of_clients| kind_fits(kind, of_clients, system, nodes, world);
-    points::check(nemesis, system, nodes, world)?;
+    random: &Random,
+    cluster: Cluster<'_>,
+) -> Result<(), Mistake> {
+    points::check(nemesis, cluster)?;
+    if random.late.is_some_and(|late| !(LEAST_LATE..=Duration::from_hours(1)).contains(&late)) {
+        return Err(("\"late\"".into(), "messages can be late by 100ms to an hour".into()));
+    }
+    if matches!(random.pacing, Pacing::Timed(Timed { at_once: Some(0), .. })) {
+        return Err(("\"at-once\"".into(), "at least one fault must be active at a time".into()));
+    }
+    Ok(())
+}
+
+pub(super) fn kinds(random: &Random, cluster: Cluster<'_>) -> Result<(), Mistake> {
+    for &kind in &random.kinds {
+        let wrong = |reason| (format!("\"{kind}\""), reason);
+        cluster.allows(kind, Reach::AnyNodes).map_err(wrong)?;
+        if random.clients && kind.changes_messages() {
+            cluster.allows(kind, Reach::Clients).map_err(wrong)?;
+        }
+    }
+    Ok(())
+}
+
+/// Validates a nemesis.
+pub(super) fn nemesis(nemesis: &Nemesis, cluster: Cluster<'_>) -> Result<(), Mistake> {
     match nemesis {
         Nemesis::Random(random) => {
-            if random.interval().is_some_and(|interval| interval < Duration::from_millis(10)) {
-                return Err(("\"interval\"".into(), "the nemesis interval must be at least 10ms".into()));
-            }
-            if random.late.is_some_and(|late| !(LEAST_LATE..=Duration::from_hours(1)).contains(&late)) {
-                return Err(("\"late\"".into(), "messages can be late by 100ms to an hour".into()));
-            }
-            if matches!(random.pacing, Pacing::Timed(Timed { at_once: Some(0), .. })) {
-                return Err(("\"at-once\"".into(), "at least one fault must be active at a time".into()));
-            }
-            random.kinds.iter().try_for_each(|kind| {
-                kind_fits(*kind, false)?;
-                // Random faults may hit every node at once.
-                if !world.is_experiment {
-                    survives_on_every_node(*kind, system)
-                        .map_err(|reason| (format!("\"{kind}\""), reason))?;
-                }
-                if random.clients && kind.changes_messages() { kind_fits(*kind, true) } else { Ok(()) }
-            })
+            interval(random)?;
+            random_options(nemesis, random, cluster)?;
+            kinds(random, cluster)
         }
         Nemesis::Recorded(faults) => {
+            points::check(nemesis, cluster)?;
             let mut ids = BTreeSet::new();
             for (number, fault) in faults.iter().enumerate() {
                 let wrong = |reason| {
                     ("\"recorded\"".into(), format!("fault {} of those recorded: {reason}", number + 1))
                 };
-                recorded(fault, system, nodes, world).map_err(wrong)?;
+                recorded(fault, cluster).map_err(wrong)?;
                 let id = fault.id_at(number).0;
                 if !ids.insert(id) {
                     return Err(wrong(format!("another one has the id {id}")));
@@ -98,12 +107,13 @@ pub(super) fn nemesis(
             }
             Ok(())
         }
-        Nemesis::Script(script) => steps(script, system, nodes, world),
+        Nemesis::Script(script) => points::check(nemesis, cluster).and_then(|()| steps(script, cluster)),
     }
 }
 
-/// Validates the steps of a script. Errors are as for [`nemesis`].
-fn steps(script: &Script, system: &System, nodes: u16, world: &Capabilities) -> Result<(), (String, String)> {
+/// Validates the steps of a script.
+fn steps(script: &Script, cluster: Cluster<'_>) -> Result<(), Mistake> {
+    let Cluster { system, nodes, .. } = cluster;
     let mut names = BTreeSet::new();
     for (number, step) in script.steps.iter().enumerate() {
         let wrong = |reason: String| {
@@ -119,7 +129,7 @@ fn steps(script: &Script, system: &System, nodes: u16, world: &Capabilities) -> 
                 return Err(wrong("it takes a fault (`do`) or steps to `heal`, not both".into()));
             }
             (Some(fault), true) => {
-                fault_fits(fault, system, nodes, world).map_err(wrong)?;
+                fault_fits(fault, cluster).map_err(wrong)?;
                 for target in fault.targets() {
                     if let Some(reason) = unresolvable(&target, system, script, number) {
                         let reason = format!("the target `{target}` cannot be resolved: {reason}");
@@ -166,14 +176,10 @@ fn steps(script: &Script, system: &System, nodes: u16, world: &Capabilities) -> 
 }
 
 /// Checks that this fault can be injected into the system in this world, and that its targets exist.
-pub(super) fn fault_fits(
-    fault: &Fault,
-    system: &System,
-    nodes: u16,
-    world: &Capabilities,
-) -> Result<(), String> {
-    kind_fits(fault.kind(), names_clients(fault), system, nodes, world).map_err(|(_, reason)| reason)?;
-    names_exist(fault, system, nodes, world)?;
+pub(super) fn fault_fits(fault: &Fault, cluster: Cluster<'_>) -> Result<(), String> {
+    let Cluster { system, nodes, .. } = cluster;
+    cluster.allows(fault.kind(), if names_clients(fault) { Reach::Clients } else { Reach::Nodes })?;
+    names_exist(fault, cluster)?;
     programs::supports_at(fault.kind(), &fault.targets(), system, nodes)
 }
 
@@ -197,16 +203,12 @@ fn unresolvable(target: &Target, system: &System, script: &Script, position: usi
 }
 
 /// Validates a recorded fault.
-pub(crate) fn recorded(
-    recorded: &RecordedFault,
-    system: &System,
-    nodes: u16,
-    world: &Capabilities,
-) -> Result<(), String> {
+pub(crate) fn recorded(recorded: &RecordedFault, cluster: Cluster<'_>) -> Result<(), String> {
     const LONGEST: Duration = Duration::from_hours(24);
+    let Cluster { system, nodes, world } = cluster;
     let disruption = &recorded.disruption;
-    kind_fits(disruption.kind(), affects_clients(disruption), system, nodes, world)
-        .map_err(|(_, reason)| reason)?;
+    cluster
+        .allows(disruption.kind(), if affects_clients(disruption) { Reach::Clients } else { Reach::Nodes })?;
     nodes_struck_exist(disruption, nodes)?;
     recorded.leader.iter().try_for_each(|leader| exists(*leader, nodes))?;
     programs::supports_at(disruption.kind(), &[Target::Nodes(disruption.nodes().to_vec())], system, nodes)?;
@@ -230,7 +232,7 @@ pub(crate) fn recorded(
             ([Duration::ZERO; 4], [0; 4])
         }
         Disruption::Wipe { nodes: wiped } => {
-            wipeable(wiped, system, nodes, world)?;
+            wipeable(wiped, cluster)?;
             ([Duration::ZERO; 4], [0; 4])
         }
         Disruption::Clock { skew, .. } => {
@@ -252,75 +254,6 @@ pub(crate) fn recorded(
         Some(share) => Err(format!("{share} percent; it must be from 0 to 100")),
         None => Ok(()),
     }
-}
-
-pub(super) fn kind_fits(
-    kind: FaultKind,
-    of_clients: bool,
-    system: &System,
-    nodes: u16,
-    world: &Capabilities,
-) -> Result<(), (String, String)> {
-    let token = format!("\"{kind}\"");
-    programs::supports(kind, system).map_err(|reason| (token.clone(), reason))?;
-    if let Err(reason) = world.supports(kind, of_clients) {
-        let what = if of_clients { format!("{kind} on links of clients") } else { kind.to_string() };
-        return Err((token, format!("{what} cannot be injected: {reason}")));
-    }
-    if kind.is_link() && !of_clients && nodes < system.min_nodes(kind) {
-        return Err((token, format!("{kind} needs at least two nodes")));
-    }
-    if kind == FaultKind::Membership {
-        if !system.membership {
-            let reason = format!(
-                "membership needs a system that can change its members while it runs; those of {} are fixed",
-                system.name
-            );
-            return Err((token, reason));
-        }
-        if nodes < kind.spec().min_nodes {
-            return Err((
-                token,
-                "membership needs at least three nodes: one leaves, and a majority stays".into(),
-            ));
-        }
-    }
-    if (kind.spec().family == Family::Disk || kind.spec().destroys != DataLoss::None) && !system.durable {
-        return Err((
-            token,
-            format!("{kind} needs a system that stores its state on disk; {} does not", system.name),
-        ));
-    }
-    if world.is_experiment {
-        Ok(())
-    } else {
-        is_promised(kind, system, nodes).map_err(|reason| (token, reason))
-    }
-}
-
-/// Checks that the system promises to survive this kind of fault.
-pub(super) fn is_promised(kind: FaultKind, system: &System, nodes: u16) -> Result<(), String> {
-    if let Some((_, reason)) = system.ruled_out.iter().find(|(other, _)| *other == RuledOut::Fault(kind)) {
-        return Err(format!("{} does not promise to survive `{kind}`: {reason}", system.name));
-    }
-    if kind.wipes_disk() && !super::is_applicable(kind, system, nodes) {
-        let hint =
-            if system.kind.is_program() { " with this number of nodes; see `survives-wipes`" } else { "" };
-        return Err(format!("no role of {} promises to survive a wipe{hint}", system.name));
-    }
-    if nodes == 1 { survives_on_every_node(kind, system) } else { Ok(()) }
-}
-
-/// Refuses faults that could end all processes of a program that keeps its state only in memory. Such a fault
-/// would always lose the data, which is no bug.
-fn survives_on_every_node(kind: FaultKind, system: &System) -> Result<(), String> {
-    if system.durable || !system.kind.is_program() || !kind.ends_process() {
-        return Ok(());
-    }
-    Err(format!(
-        "{kind} would lose the data of {}, which has `durable = false`; a script can target a part of a cluster",
-        system.name
-    ))
 }
 
 /// Checks that the nodes of a recorded fault exist: its run may have had more nodes.
@@ -351,7 +284,8 @@ fn slowdown(factor: u8) -> Result<(), String> {
 }
 
 /// Checks that the system promises to survive a wipe of these nodes.
-fn wipeable(wiped: &[NodeId], system: &System, nodes: u16, world: &Capabilities) -> Result<(), String> {
+fn wipeable(wiped: &[NodeId], cluster: Cluster<'_>) -> Result<(), String> {
+    let Cluster { system, nodes, world } = cluster;
     let mut roles = Roles::assign(&system.roles, &NodeId::first(nodes)).map_err(|error| error.0)?;
     if world.is_experiment || wiped.iter().all(|node| roles.record_loss(*node)) {
         return Ok(());
@@ -382,8 +316,8 @@ fn probe_exists(on: &ProbeMatch, system: &System) -> Result<(), String> {
         SystemKind::ReferenceAsBlackBox(_) | SystemKind::Maelstrom | SystemKind::Service => {
             fields_among(&ProbeKind::OBSERVED)?
         }
-        SystemKind::Program { program, .. } => match program.event_fields(&on.probe) {
-            Some(fields) => fields,
+        SystemKind::Program { .. } => match system.declared.events.get(&on.probe) {
+            Some(fields) => fields.iter().map(String::as_str).collect(),
             // The events that a program sends through an SDK are not known before the run, so the interpreter
             // checks those names.
             None => return Ok(()),
@@ -396,7 +330,8 @@ fn probe_exists(on: &ProbeMatch, system: &System) -> Result<(), String> {
 }
 
 /// Checks that every node and role that a fault names exists, and that percentages are in their range.
-fn names_exist(fault: &Fault, system: &System, nodes: u16, world: &Capabilities) -> Result<(), String> {
+fn names_exist(fault: &Fault, cluster: Cluster<'_>) -> Result<(), String> {
+    let Cluster { system, nodes, world } = cluster;
     if names_clients(fault) && fault.kind().is_connection() {
         return Err(format!("{} targets nodes; name `clients` in the `from` of a `point`", fault.kind()));
     }
@@ -441,7 +376,7 @@ fn names_exist(fault: &Fault, system: &System, nodes: u16, world: &Capabilities)
         Fault::Bandwidth { bytes_per_second: 0, .. } => {
             Err("a bandwidth of 0; use isolate or partition to cut links".to_owned())
         }
-        Fault::Wipe { target: Target::Nodes(wiped) } => wipeable(wiped, system, nodes, world),
+        Fault::Wipe { target: Target::Nodes(wiped) } => wipeable(wiped, cluster),
         Fault::Preempt { calls, .. } => programs::can_hold(calls, world),
         Fault::SlowNode { factor, .. } => slowdown(*factor),
         Fault::Clock { skew, .. } => skew.validate().map_err(|error| error.to_string()),

@@ -8,7 +8,8 @@ use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
-use crate::{Faults, Nemesis, Plan, PlanFile};
+use crate::request::layers::{Layers, Sourced};
+use crate::{Nemesis, Plan};
 
 /// A scheduled time counts as kept if the real one differs by at most this.
 pub const TIME_TOLERANCE: Duration = Duration::from_millis(100);
@@ -25,13 +26,15 @@ pub struct Clocks {
 }
 
 impl Clocks {
-    /// `asked` and `faults` hold only what the user has set.
-    pub(crate) fn of(asked: &PlanFile, faults: &Faults) -> Clocks {
-        let of_file = asked.nemesis.as_ref().and_then(|nemesis| nemesis.random()?.interval());
+    pub(crate) fn of(layers: &Layers) -> Clocks {
+        let Sourced { value: nemesis, origin } = layers.nemesis();
+        let has_own_interval =
+            origin.is_user() && nemesis.and_then(|nemesis| nemesis.random()?.interval()).is_some();
         Clocks {
-            stretch: asked.stretch,
-            is_time_limit_set: asked.time_limit.is_some(),
-            is_interval_set: faults.interval.is_some() || of_file.is_some() && faults.kinds.is_none(),
+            stretch: layers.iter().any(|layer| layer.fields.stretch),
+            is_time_limit_set: layers.get(|fields| fields.time_limit).origin.is_user(),
+            is_interval_set: layers.interval().value.is_some()
+                || has_own_interval && layers.kinds().value.is_none(),
         }
     }
 }

@@ -1,8 +1,10 @@
 //! What a plan asks of a system beyond its promises, which only an experiment may do.
 
-use rashomon_core::{FaultKind, Map, RuledOut, Setup, Value};
+use rashomon_core::{FaultKind, RuledOut, Setup, Value};
 
-use crate::{Nemesis, Plan, PlanError, Script, ScriptStep, SystemKind, check};
+use crate::request::layers::{Place, Table};
+use crate::support::{Cause, Reach};
+use crate::{Nemesis, Plan, PlanError, Script, ScriptStep, SystemKind};
 
 impl Plan {
     /// Whether the faults may be more than the system promises to survive. See
@@ -24,8 +26,9 @@ impl Plan {
 
     /// Why the system need not survive some kind of fault in this experiment, if it need not.
     pub fn unpromised_fault(&self) -> Option<String> {
-        let mut kinds = self.kinds().into_iter().filter(|_| self.is_experiment());
-        kinds.find_map(|kind| check::is_promised(kind, &self.system, self.nodes).err())
+        let kinds = self.kinds().into_iter().filter(|_| self.is_experiment());
+        let mut obstacles = kinds.flat_map(|kind| self.cluster().obstacles(kind, Reach::Nodes));
+        obstacles.find(|obstacle| obstacle.cause == Cause::Unpromised).map(|obstacle| obstacle.reason)
     }
 
     /// Why the system need not make progress with this plan, if it need not.
@@ -39,21 +42,34 @@ impl Plan {
     }
 
     /// Refuses options that cannot take effect as they are, such as more replicas than nodes. An experiment
-    /// checks all options, since its columns would differ unnoticed. Other plans check only those that the
-    /// user has `given`, and must also allow progress.
-    pub fn check_options(&self, given: &Map<String, Value>) -> Result<(), PlanError> {
+    /// checks all options, since its columns would differ unnoticed. Other plans check only those of
+    /// flags, and must then also allow progress.
+    pub(crate) fn check_options(&self, options: &Table<'_, Value>) -> Result<(), PlanError> {
+        let has_flag =
+            |name: &str| options.get(name).is_some_and(|entry| matches!(entry.origin.place, Place::Flags));
+        let has_flags = options.keys().any(|name| has_flag(name));
+        if !has_flags && !self.is_experiment() {
+            return Ok(());
+        }
         let Some(setup) = self.system.setup(self.nodes, &self.options) else { return Ok(()) };
         for (what, reason) in (self.system.rules_out)(&setup).unwrap_or_default() {
-            let error = match what {
-                RuledOut::Option(name) if self.is_experiment() || given.contains_key(name) => {
-                    format!("{} cannot apply its option `{name}`: {reason}", self.system.name)
+            match what {
+                RuledOut::Option(name) if self.is_experiment() || has_flag(name) => {
+                    let reason = format!("{} cannot apply its option `{name}`: {reason}", self.system.name);
+                    return Err(match options.get(name) {
+                        Some(entry) => entry.origin.error_at(&format!("--set {name}"), name, reason),
+                        None => PlanError::of_flags(reason),
+                    });
                 }
-                RuledOut::Progress if !self.is_experiment() && !given.is_empty() => {
-                    format!("{} promises no progress {reason}; `compare` can measure that", self.system.name)
+                RuledOut::Progress if !self.is_experiment() => {
+                    let reason = format!(
+                        "{} promises no progress {reason}; `compare` can measure that",
+                        self.system.name
+                    );
+                    return Err(PlanError { origin: "--set".to_owned(), line: None, reason });
                 }
-                _ => continue,
-            };
-            return Err(PlanError::of_flags(error));
+                _ => {}
+            }
         }
         if self.is_experiment() { self.try_to_boot(&setup) } else { Ok(()) }
     }

@@ -2,55 +2,28 @@
 
 use std::str::FromStr;
 
-use rashomon_core::{DataLoss, Family, FaultKind, NodeId, Roles, RuledOut, Seed};
+use rashomon_core::{FaultKind, Seed};
 
-use super::{Capabilities, DEFAULT_KINDS, Timetable, programs};
-use crate::{System, registry};
+use crate::support::Cluster;
+use crate::{System, Timetable, registry};
 
+/// The default faults. A short run uses only the first of them.
+pub const DEFAULT_KINDS: [FaultKind; 4] =
+    [FaultKind::Partition, FaultKind::Kill, FaultKind::Pause, FaultKind::PowerOff];
 /// The default faults that only programs have.
 pub(crate) const PROGRAM_KINDS: [FaultKind; 3] = [FaultKind::Stop, FaultKind::Reset, FaultKind::Stall];
 
 /// The default kinds of fault that this cluster and its world support, and that fit into the time limit.
 /// Faults of connections are included only if `has_rounds`, since trying them at many messages takes long.
-pub(super) fn default_kinds(
-    system: &System,
-    nodes: u16,
-    world: &Capabilities,
-    timetable: &Timetable,
-    has_rounds: bool,
-) -> Vec<FaultKind> {
-    let kinds = DEFAULT_KINDS.iter().chain(&system.extra_faults).copied();
+pub(super) fn default_kinds(cluster: Cluster<'_>, timetable: &Timetable, has_rounds: bool) -> Vec<FaultKind> {
+    let kinds = DEFAULT_KINDS.iter().chain(&cluster.system.extra_faults).copied();
     let (rounds, others): (Vec<_>, Vec<_>) =
-        kinds.filter(|kind| is_possible(*kind, system, nodes, world)).partition(|kind| kind.is_connection());
+        kinds.filter(|kind| cluster.is_possible(*kind)).partition(|kind| kind.is_connection());
     let mut kinds = timetable.fitting(others);
     if has_rounds {
         kinds.extend(rounds);
     }
     kinds
-}
-
-/// Whether a kind of fault [is applicable](is_applicable), and can be injected into this system in this
-/// world.
-pub(crate) fn is_possible(kind: FaultKind, system: &System, nodes: u16, world: &Capabilities) -> bool {
-    is_applicable(kind, system, nodes)
-        && world.supports(kind, false).is_ok()
-        && programs::supports(kind, system).is_ok()
-}
-
-/// Whether a system with this many nodes promises to survive a kind of fault, and the fault can reveal a bug.
-pub(crate) fn is_applicable(kind: FaultKind, system: &System, nodes: u16) -> bool {
-    let spec = kind.spec();
-    let has_wipeable_node = || {
-        Roles::assign(&system.roles, &NodeId::first(nodes)).is_ok_and(|roles| !roles.wipeable().is_empty())
-    };
-    let needs_disk = spec.family == Family::Disk || spec.destroys != DataLoss::None;
-    // Without a disk, a kill loses what clients have written, and that is no bug.
-    let loses_writes = kind.ends_process() && system.has_workload();
-    nodes >= system.min_nodes(kind)
-        && system.ruled_out.iter().all(|(other, _)| *other != RuledOut::Fault(kind))
-        && (system.durable || !needs_disk && !loses_writes)
-        && (!kind.wipes_disk() || has_wipeable_node())
-        && (kind != FaultKind::Membership || system.membership)
 }
 
 /// The kinds of fault in a list such as `all,wipe,-clock`.
@@ -104,19 +77,18 @@ impl KindList {
     }
 
     /// Reduces this pool to its named kinds, and those that `seed` chooses.
-    pub(super) fn draw(&mut self, seed: Seed, system: &System, nodes: u16, world: &Capabilities) {
-        self.restrict(system, nodes, world);
+    pub(super) fn draw(&mut self, seed: Seed, system: &System) {
         let drawn = crate::draw::draw_kinds(seed, system, self.kinds.clone());
         self.kinds.retain(|kind| drawn.contains(kind) || !self.implied.contains(kind));
         self.kinds.sort_unstable();
     }
 
     /// Removes the implied kinds that this cluster or its world does not support.
-    pub(super) fn restrict(&mut self, system: &System, nodes: u16, world: &Capabilities) {
+    pub(super) fn restrict(&mut self, cluster: Cluster<'_>) {
         self.kinds.retain(|kind| {
             // Few programs survive a wipe without an operator.
-            let needs_operator = kind.wipes_disk() && system.kind.is_program();
-            !self.implied.contains(kind) || is_possible(*kind, system, nodes, world) && !needs_operator
+            let needs_operator = kind.wipes_disk() && cluster.system.kind.is_program();
+            !self.implied.contains(kind) || cluster.is_possible(*kind) && !needs_operator
         });
     }
 }

@@ -45,6 +45,18 @@ pub struct Measure {
 }
 
 impl Measure {
+    /// Takes each key that is not set from a `lower` layer.
+    pub(crate) fn or(self, lower: Measure) -> Measure {
+        Measure {
+            steady: self.steady.or(lower.steady),
+            sides: self.sides.or(lower.sides),
+            experiment: self.experiment || lower.experiment,
+            max_outage: self.max_outage.or(lower.max_outage),
+            max_recovery: self.max_recovery.or(lower.max_recovery),
+            max_p99: self.max_p99.or(lower.max_p99),
+        }
+    }
+
     /// The limits that are set, each with its name and its metric.
     pub fn limits(self) -> impl Iterator<Item = (&'static str, Metric, Duration)> {
         let limits = [self.max_outage, self.max_recovery, self.max_p99];

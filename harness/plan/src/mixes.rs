@@ -13,8 +13,11 @@ use rashomon_workloads::ValuesPerReply;
 use serde::{Deserialize, Serialize};
 
 use crate::derives::JsonSchema;
-use crate::{DEFAULT_RATE, ExternalProgram, Plan, PlanFile, System};
+use crate::request::layers::{Layers, Origin, Sourced};
+use crate::{Mode, Plan, PlanError, System};
 
+/// The default number of operations per second.
+const DEFAULT_RATE: u32 = 500;
 /// The default number of clients for each node.
 const CLIENTS_PER_NODE: usize = 2;
 /// A test of a program has at least this many clients by default. Some anomalies need three or four
@@ -58,16 +61,21 @@ impl Mixes {
     /// The plan's own mix for the whole run.
     pub const NONE: Mixes = Mixes { unpaced: false, gentle: false, recorded: Some(Vec::new()) };
 
-    /// The mixes of a plan, and its number of clients. `has_rate` says whether the user has set one.
-    pub(super) fn new(asked: &PlanFile, system: &System, nodes: u16, has_rate: bool) -> (Mixes, usize) {
-        let mut mixes = asked.mixes.clone().unwrap_or_default();
-        let mut clients = CLIENTS_PER_NODE * usize::from(nodes);
-        if system.kind.is_program() && asked.measure.is_none() {
-            mixes.unpaced |= !has_rate;
-            mixes.gentle |= asked.concurrency.is_none() && clients < MIN_CLIENTS;
-            clients = clients.max(MIN_CLIENTS);
+    /// The mixes of a plan, and its default number of clients.
+    pub(super) fn resolve(layers: &Layers, system: &System, nodes: u16, is_measured: bool) -> (Mixes, usize) {
+        let mut mixes = layers.get(|fields| fields.mixes.clone()).value.unwrap_or_default();
+        // A stored plan says whether its rate and its clients were defaults. Those of higher layers are not.
+        for higher in layers.iter().take_while(|layer| layer.fields.mixes.is_none()) {
+            mixes.unpaced &= higher.fields.rate.is_none();
+            mixes.gentle &= higher.fields.concurrency.is_none();
         }
-        (mixes, asked.concurrency.unwrap_or(clients))
+        let clients = CLIENTS_PER_NODE * usize::from(nodes);
+        if !system.kind.is_program() || is_measured {
+            return (mixes, clients);
+        }
+        mixes.unpaced |= !layers.get(|fields| fields.rate).origin.is_fixed();
+        mixes.gentle |= layers.get(|fields| fields.concurrency).value.is_none() && clients < MIN_CLIENTS;
+        (mixes, clients.max(MIN_CLIENTS))
     }
 
     /// These mixes, with the spans of a run whose plan began to count at `start`.
@@ -91,79 +99,61 @@ pub(super) fn has_option(system: &System, workload: &str, name: &str) -> bool {
     options_of(system, workload).iter().any(|one| one.option.name() == name)
 }
 
-/// Reads the values of a workload's options. An error has the name of the option, and the reason.
-pub(super) fn parse(
-    values: &Map<String, Value>,
-    system: &System,
-    workload: &str,
-) -> Result<Mix, (String, String)> {
+/// Reads the value of an option of a workload.
+fn parse(name: &str, value: &Value, system: &System, workload: &str) -> Result<(MixOption, u64), String> {
     let options = || options_of(system, workload).iter().map(|one| one.option);
-    values.iter().try_fold(Mix::default(), |mix, (name, value)| {
-        let wrong = |reason| (name.clone(), reason);
-        let option = options().find(|option| option.name() == name).ok_or_else(|| {
-            wrong(unknown_of(
-                "option",
+    let Some(option) = options().find(|option| option.name() == name) else {
+        return Err(unknown_of(
+            "option",
+            name,
+            &format!("the workload {workload}"),
+            options().map(MixOption::name),
+        ));
+    };
+    Ok((option, option.parse(value)?))
+}
+
+fn wrong_option(origin: &Origin, name: &str, reason: String) -> PlanError {
+    origin.error_at(&format!("--set workload.{name}"), name, reason)
+}
+
+/// Refuses the default of an option that none of the program's workloads has, or that is out of range.
+pub(super) fn check_defaults(options: &Map<String, Value>, system: &System) -> Result<(), String> {
+    for (name, value) in options {
+        let workload = system.workloads.iter().find(|workload| has_option(system, workload, name));
+        parse(name, value, system, workload.unwrap_or(&system.workloads[0]))?;
+    }
+    Ok(())
+}
+
+/// Reads the options of the workload. Drops those of a system file or a seed that are meant for another.
+pub(super) fn resolve(layers: &Layers, system: &System, workload: &str) -> Result<Mix, PlanError> {
+    let mut mix = Mix::default();
+    for (name, Sourced { value, origin }) in layers.table(|fields| &fields.workload_options) {
+        if origin.is_command() || has_option(system, workload, name) {
+            let (option, value) =
+                parse(name, value, system, workload).map_err(|reason| wrong_option(origin, name, reason))?;
+            mix = mix.with(option, value);
+        }
+    }
+    Ok(mix)
+}
+
+/// The rate of a plan with this mix.
+pub(super) fn rate(layers: &Layers, mix: Mix) -> Result<u32, PlanError> {
+    let Sourced { value: rate, origin } = layers.get(|fields| fields.rate);
+    match (mix.arrivals(), rate) {
+        (Arrivals::Unpaced, Some(rate @ 1..)) if origin.is_fixed() => {
+            let name = MixOption::Arrivals.name();
+            let origin = layers.get(|fields| fields.workload_options.get(name)).origin;
+            Err(wrong_option(
+                origin,
                 name,
-                &format!("the workload {workload}"),
-                options().map(MixOption::name),
+                format!("unpaced arrivals cannot keep a rate of {rate}; set the rate to 0"),
             ))
-        })?;
-        Ok(mix.with(option, option.parse(value).map_err(wrong)?))
-    })
-}
-
-/// What the user has said about the load, before a seed fills in the rest. Its errors have the name of an
-/// option, and the reason.
-pub(super) struct AskedLoad {
-    /// The options that flags or a plan file set.
-    named: Map<String, Value>,
-    /// Those, and the defaults of a system file.
-    options: Map<String, Value>,
-    pub(super) has_rate: bool,
-    /// Whether the seed may draw a mix. Scripts and measurements assume the default one.
-    may_draw: bool,
-}
-
-impl AskedLoad {
-    pub(super) fn new(asked: &PlanFile, named: Map<String, Value>, is_drawn: bool) -> AskedLoad {
-        let has_script = asked.nemesis.as_ref().is_some_and(|nemesis| nemesis.random().is_none());
-        AskedLoad {
-            named,
-            options: asked.workload_options.clone(),
-            has_rate: asked.rate.is_some(),
-            may_draw: is_drawn && asked.measure.is_none() && !has_script,
         }
-    }
-
-    /// Reads the options of the workload. Drops those of a system file or a seed that are meant for another.
-    pub(super) fn mix(
-        &self,
-        all: &mut Map<String, Value>,
-        system: &System,
-        workload: &str,
-    ) -> Result<Mix, (String, String)> {
-        all.retain(|name, _| self.named.contains_key(name) || has_option(system, workload, name));
-        parse(all, system, workload)
-    }
-
-    /// The rate of a plan with this mix, from the rate that was set or drawn.
-    pub(super) fn rate(&self, mix: Mix, rate: Option<u32>) -> Result<u32, String> {
-        match (mix.arrivals(), rate) {
-            (Arrivals::Unpaced, Some(rate @ 1..)) if self.has_rate => {
-                Err(format!("unpaced arrivals cannot keep a rate of {rate}; set the rate to 0"))
-            }
-            (Arrivals::Unpaced, _) => Ok(0),
-            (Arrivals::Even | Arrivals::Bursts, rate) => Ok(rate.unwrap_or(DEFAULT_RATE)),
-        }
-    }
-
-    /// Checks the mix of a plan against the sizes of its values, and lets the seed add to it.
-    pub(super) fn complete(&self, plan: &mut Plan) -> Result<(), (String, String)> {
-        plan.fit_replies(&self.options)?;
-        if self.may_draw && !plan.changes_mix() {
-            plan.draw_mix();
-        }
-        Ok(())
+        (Arrivals::Unpaced, _) => Ok(0),
+        (Arrivals::Even | Arrivals::Bursts, rate) => Ok(rate.unwrap_or(DEFAULT_RATE)),
     }
 }
 
@@ -201,7 +191,7 @@ impl Plan {
     /// Whether the system acknowledges work before it is done. Clients wait for their replies, so they can
     /// flood only such a system.
     pub fn has_queue(&self) -> bool {
-        !self.system.settle.is_zero() || self.system.kind.external().is_some_and(ExternalProgram::has_jobs)
+        !self.system.settle.is_zero() || self.system.declared.has_jobs
     }
 
     /// How many clients send requests with the usual mix.
@@ -213,19 +203,29 @@ impl Plan {
         }
     }
 
+    /// This plan with the mixes of a run whose plan began to count at `start`.
+    pub fn with_mixes_of(&self, spans: &[MixSpan], start: rashomon_core::Time) -> Plan {
+        self.with(|plan| plan.mixes = self.mixes.clone().repeating(spans, start))
+    }
+
     /// This plan with one mix for the whole run.
     pub fn with_mix(&self, mix: Mix) -> Plan {
         let recorded = self.changes_mix().then(Vec::new).or_else(|| self.mixes.recorded.clone());
         let rate = if mix.arrivals() == Arrivals::Unpaced { 0 } else { self.rate };
-        Plan { mix, rate, mixes: Mixes { recorded, ..self.mixes }, ..self.clone() }
+        self.with(|plan| (plan.mix, plan.rate, plan.mixes.recorded) = (mix, rate, recorded))
     }
 
-    /// Gives half of the seeds a random mix.
-    fn draw_mix(&mut self) {
+    /// Fits the mix to the sizes of values, and gives half of the seeds a random one. Scripts and
+    /// measurements assume the default mix.
+    pub(super) fn complete_mix(&mut self, layers: &Layers, mode: Mode) -> Result<(), PlanError> {
+        self.fit_replies(layers)?;
+        let has_script = layers.nemesis().value.is_some_and(|nemesis| nemesis.random().is_none());
+        let may_draw = mode != Mode::Test && self.measure.is_none() && !has_script && !self.changes_mix();
         let mut rng = self.seed.split("mix").rng();
-        if rng.random_bool(0.5) {
-            self.mix = self.mix.over(self.random_mix(&mut rng));
+        if may_draw && rng.random_bool(0.5) {
+            self.values.mix = self.mix.over(self.random_mix(&mut rng));
         }
+        Ok(())
     }
 
     /// Random values for the options that the user has not set.
@@ -267,19 +267,19 @@ impl Plan {
         }
     }
 
-    /// Fits the values that a seed has drawn to the program's `value-size`, and refuses those that the user
-    /// has `asked` for. An error has the name of the option, and the reason.
-    fn fit_replies(&mut self, asked: &Map<String, Value>) -> Result<(), (String, String)> {
+    /// Fits the values that a seed has drawn to the program's `value-size`, and refuses those of the user.
+    fn fit_replies(&mut self, layers: &Layers) -> Result<(), PlanError> {
         // The limit of a key's lifetime depends on the lengths of transactions, which come later in the list.
         for (option, value) in self.mix.values().collect::<Vec<_>>().into_iter().rev() {
             let Some(limit) = self.reply_limit(option).filter(|limit| value > *limit) else { continue };
             let name = option.name();
-            if asked.contains_key(name) {
+            let origin = layers.get(|fields| fields.workload_options.get(name)).origin;
+            if origin.is_fixed() {
                 let reason =
                     format!("`workload.{name}` is {value}; with this `value-size` it can be at most {limit}");
-                return Err((name.to_owned(), reason));
+                return Err(wrong_option(origin, name, reason));
             }
-            self.mix = self.mix.with(option, limit);
+            self.values.mix = self.mix.with(option, limit);
         }
         Ok(())
     }

@@ -1,10 +1,12 @@
 //! The crash points and message points of a plan.
 
+use std::time::Duration;
+
 use rashomon_core::{Fault, FaultId, FaultKind, MessageRole, NodePhase, Point, Target};
 
-use super::{Capabilities, Nemesis, Plan, ScriptStep};
-use crate::{ExternalProgram, System, SystemKind};
-use std::time::Duration;
+use crate::check::Mistake;
+use crate::support::Cluster;
+use crate::{Nemesis, Plan, ScriptStep, System, SystemKind};
 
 /// The usual length of a round in a search of a system with several roles.
 pub const LONG_ROUND: Duration = Duration::from_secs(15);
@@ -26,14 +28,9 @@ pub fn is_first_start(point: Option<&Point>) -> bool {
 }
 
 impl System {
-    /// Whether the client is a program. Its driver is under test too, so faults hit its connections.
-    pub fn has_client_program(&self) -> bool {
-        self.kind.external().is_some_and(ExternalProgram::has_client_program)
-    }
-
     /// The smallest cluster of this system in which a kind of fault can reveal a bug.
     pub(crate) fn min_nodes(&self, kind: FaultKind) -> u16 {
-        if kind.is_connection() && self.has_client_program() { 1 } else { kind.spec().min_nodes }
+        if kind.is_connection() && self.declared.has_client_program { 1 } else { kind.spec().min_nodes }
     }
 }
 
@@ -109,16 +106,10 @@ fn first_start_obstacle(system: &System, nodes: u16) -> Option<&'static str> {
     system.kind.external()?.first_start_obstacle(nodes)
 }
 
-/// Validates the points of a nemesis. An error consists of the token by which the offending line of the plan
-/// file is found, and the reason.
-pub(super) fn check(
-    nemesis: &Nemesis,
-    system: &System,
-    nodes: u16,
-    world: &Capabilities,
-) -> Result<(), (String, String)> {
+/// Validates the points of a nemesis.
+pub(super) fn check(nemesis: &Nemesis, cluster: Cluster<'_>) -> Result<(), Mistake> {
     if nemesis.has_crash_points()
-        && let Err(reason) = &world.crash_points
+        && let Err(reason) = &cluster.world.crash_points
     {
         let token = if nemesis.adaptive().is_some() { "\"crash-points\"" } else { "\"point\"" };
         return Err((token.to_owned(), format!("crash points are not possible: {reason}")));
@@ -128,20 +119,15 @@ pub(super) fn check(
             Point::File(point) => &point.operation,
             Point::Message(point) => &point.name,
         };
-        fits(&point, fault.kind(), system, nodes, world)
+        fits(&point, fault.kind(), cluster)
             .map_err(|reason| (format!("\"{name}\""), format!("{} at {point}: {reason}", fault.kind())))?;
     }
     Ok(())
 }
 
 /// Checks that a kind of fault can wait for a point.
-pub(super) fn fits(
-    point: &Point,
-    kind: FaultKind,
-    system: &System,
-    nodes: u16,
-    world: &Capabilities,
-) -> Result<(), String> {
+pub(super) fn fits(point: &Point, kind: FaultKind, cluster: Cluster<'_>) -> Result<(), String> {
+    let Cluster { system, nodes, world } = cluster;
     let reason = match point {
         Point::File(_) if !point.takes(kind) => {
             Some("only `kill` and `power-off` can wait for a crash point")
@@ -172,10 +158,10 @@ pub(super) fn fits(
         }
         Point::Message(point) => {
             let caller =
-                point.from.iter().filter(|_| !(point.is_of_clients() && system.has_client_program()));
+                point.from.iter().filter(|_| !(point.is_of_clients() && system.declared.has_client_program));
             let roles = || system.roles.iter().map(|role| role.name.as_str());
             return match caller.chain(&point.to).find(|name| roles().all(|role| role != *name)) {
-                Some(_) if point.is_of_clients() && !system.has_client_program() => {
+                Some(_) if point.is_of_clients() && !system.declared.has_client_program => {
                     Err("faults hit the connections of clients only with [client.command]".to_owned())
                 }
                 Some(name) => Err(rashomon_core::unknown("role", name, roles())),

@@ -114,6 +114,13 @@ impl Random {
         if let Pacing::Adaptive(options) = &self.pacing { Some(options) } else { None }
     }
 
+    /// Whether the plan leaves open how the faults are timed and aimed.
+    pub(crate) fn names_only_kinds(&self) -> bool {
+        let Random { kinds: _, named: _, no_slow_disk: _, max_down: _, pacing, clients, late, learned } =
+            self;
+        *pacing == Pacing::default() && !clients && late.is_none() && *learned == Learned::default()
+    }
+
     /// The [named](Self::named) kinds that the plan still has.
     pub fn named_kinds(&self) -> Vec<FaultKind> {
         // A custom fault may have replaced the built-in one of its name.

@@ -2,7 +2,8 @@
 
 use rashomon_core::{Scenario, unknown_of};
 
-use crate::{Plan, PlanFile, System};
+use crate::request::layers::{Layers, Sourced};
+use crate::{Plan, PlanError, System};
 
 /// When a scenario runs.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -55,23 +56,42 @@ pub fn supported(system: &System) -> Vec<Scenario> {
     all
 }
 
-/// Replaces a list of scenarios that is just `all` or `none` with the groups that it selects.
-pub(crate) fn expand_groups(asked: &mut PlanFile) {
-    let is_all = asked.scenarios == ["all"];
-    if is_all || asked.scenarios == ["none"] {
-        asked.scenarios.clear();
-        asked.liveness = Some(is_all);
-        asked.failover = Some(is_all);
+/// The scenarios that a request asks for, by name or in groups.
+pub(crate) struct AskedScenarios<'a> {
+    pub(crate) names: Sourced<'a, &'a [String]>,
+    /// See [`PlanFile::liveness`](crate::PlanFile::liveness).
+    pub(crate) liveness: Option<bool>,
+    /// See [`PlanFile::failover`](crate::PlanFile::failover).
+    pub(crate) failover: Option<bool>,
+}
+
+impl AskedScenarios<'_> {
+    /// A list that is just `all` or `none` sets both groups.
+    pub(crate) fn of(layers: &Layers) -> AskedScenarios<'_> {
+        let names = layers.list(|fields| &fields.scenarios);
+        let is_all = names.value == ["all"];
+        if is_all || names.value == ["none"] {
+            return AskedScenarios {
+                names: Sourced { value: &[], ..names },
+                liveness: Some(is_all),
+                failover: Some(is_all),
+            };
+        }
+        AskedScenarios {
+            names,
+            liveness: layers.get(|fields| fields.liveness).value,
+            failover: layers.get(|fields| fields.failover).value,
+        }
     }
 }
 
-/// The scenarios that a plan asks for, by name or with `all`. Impossible scenarios are left out of `all`, but
-/// are an error if they are named. An error consists of the offending name and the reason.
-pub(crate) fn select(plan: &Plan) -> Result<Vec<Scenario>, (String, String)> {
-    if let Some(group) = plan.given.scenarios.iter().find(|name| ["all", "none"].contains(&name.as_str())) {
-        return Err((group.clone(), format!("`{group}` cannot be combined with other scenarios")));
+/// The scenarios of a plan. Impossible ones are left out of `all`, but are an error if they are named.
+pub(crate) fn select(plan: &Plan, asked: &AskedScenarios<'_>) -> Result<Vec<Scenario>, PlanError> {
+    let Sourced { value: names, origin } = asked.names;
+    let wrong = |name: &str, reason| Err(origin.error_at("--scenario", &format!("\"{name}\""), reason));
+    if let Some(group) = names.iter().find(|name| ["all", "none"].contains(&name.as_str())) {
+        return wrong(group, format!("`{group}` cannot be combined with other scenarios"));
     }
-    let asked = &plan.given;
     let system = &plan.system.name;
     let mut scenarios = supported(&plan.system);
     let impossible = |name: &str| {
@@ -79,7 +99,7 @@ pub(crate) fn select(plan: &Plan) -> Result<Vec<Scenario>, (String, String)> {
             "{system} promises no failover with {} nodes, this workload and these options",
             plan.nodes
         );
-        Err((name.to_owned(), reason))
+        wrong(name, reason)
     };
     let can_fail = plan.can_fail_over();
     // If options slow the system down, only `failover` is possible. Its final reads get a longer deadline,
@@ -88,17 +108,17 @@ pub(crate) fn select(plan: &Plan) -> Result<Vec<Scenario>, (String, String)> {
     let slow = (plan.system.slowness > 1.0).then_some("with a time above the range of its option");
     let slow = slow.or(overloaded.map(|(_, reason)| *reason));
     let is_too_slow = |scenario: &Scenario| slow.is_some() && !matches!(scenario, Scenario::Failover);
-    for name in &asked.scenarios {
+    for name in names {
         match scenarios.iter().find(|scenario| scenario.name() == name) {
             Some(scenario) if needs_failover(*scenario) && !can_fail => return impossible(name),
             Some(scenario) if is_too_slow(scenario) => {
                 let reason = format!("{system} does not promise `{name}` {}", slow.unwrap_or_default());
-                return Err((name.clone(), reason));
+                return wrong(name, reason);
             }
             Some(_) => {}
             None => {
                 let known = scenarios.iter().map(|scenario| scenario.name());
-                return Err((name.clone(), unknown_of("scenario", name, system, known)));
+                return wrong(name, unknown_of("scenario", name, system, known));
             }
         }
     }
@@ -109,7 +129,7 @@ pub(crate) fn select(plan: &Plan) -> Result<Vec<Scenario>, (String, String)> {
             Scenario::Failover => failover,
             other => liveness && !is_too_slow(other) && (failover || !needs_failover(*other)),
         };
-        is_in_group || asked.scenarios.iter().any(|name| name == scenario.name())
+        is_in_group || names.iter().any(|name| name == scenario.name())
     });
     Ok(scenarios)
 }

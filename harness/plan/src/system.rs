@@ -14,8 +14,14 @@ use rashomon_sim::{Config, SimWorld};
 use rashomon_workloads::{NoClients, WorkloadInfo};
 use serde::Serialize;
 
-use super::ExternalProgram;
 use crate::registry::{self, ExternalChecker};
+use crate::{ExternalProgram, ProgramInfo};
+
+/// A parsed system file. Only a build that reads system files knows its type.
+#[cfg(feature = "cli")]
+type ProgramFile = rashomon_system_file::Program;
+#[cfg(not(feature = "cli"))]
+type ProgramFile = dyn ExternalProgram;
 
 /// The kind of a system, with the code that its nodes run.
 #[derive(Clone, Debug)]
@@ -29,7 +35,7 @@ pub enum SystemKind {
         /// The path of the system file or the name of a built-in one, with the variant.
         file: String,
         /// The parsed file.
-        program: Arc<dyn ExternalProgram>,
+        program: Arc<ProgramFile>,
     },
     /// A program that speaks Maelstrom's protocol.
     Maelstrom,
@@ -54,7 +60,7 @@ impl SystemKind {
         self.external().is_some()
     }
 
-    /// The properties of a program.
+    /// The program, if the system is one.
     pub fn external(&self) -> Option<&dyn ExternalProgram> {
         match self {
             SystemKind::Program { program, .. } => Some(program.as_ref()),
@@ -75,6 +81,9 @@ impl SystemKind {
 pub struct System {
     #[serde(skip)]
     pub kind: SystemKind,
+    /// What the system file declares, if there is one.
+    #[serde(skip)]
+    pub declared: Arc<ProgramInfo>,
     pub name: String,
     pub family: &'static str,
     pub summary: String,
@@ -129,6 +138,7 @@ impl System {
         let is_in_rust = matches!(kind, SystemKind::Reference(_) | SystemKind::ReferenceAsBlackBox(_));
         System {
             kind,
+            declared: Arc::default(),
             name: info.name.to_owned(),
             family: info.family,
             summary: info.summary.to_owned(),
@@ -250,7 +260,7 @@ impl System {
     pub fn version(&self) -> Option<String> {
         let short =
             |image: &UsedImage| format!("{} {:.12}", image.name, image.id.trim_start_matches("sha256:"));
-        let images: BTreeSet<String> = self.images().iter().map(short).collect();
+        let images: BTreeSet<String> = self.declared.images.iter().map(short).collect();
         let reported = self.kind.external()?.installed().ok()?.map(str::to_owned);
         reported.or_else(|| (!images.is_empty()).then(|| Vec::from_iter(images).join(", ")))
     }
@@ -262,11 +272,6 @@ impl System {
             Ok(roles) if self.kind.is_program() => NodeNames::new(&roles),
             _ => NodeNames::default(),
         }
-    }
-
-    /// The container images of an external program.
-    pub fn images(&self) -> Vec<UsedImage> {
-        self.kind.external().map_or_default(ExternalProgram::images)
     }
 
     /// Starts the system in virtual time.

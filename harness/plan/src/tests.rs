@@ -1,18 +1,24 @@
-use rashomon_core::{NodeId, Roles};
+use std::time::Duration;
+
+use rashomon_core::{DiskKind, FabricKind, FaultKind, Map, NodeId, Roles, Seed, Value};
 use serde_json::json;
 
 use super::*;
+use crate::draw::Profile;
+use crate::request::resolve::isolation;
 
 fn assemble(text: &str) -> Result<Plan, String> {
     let file = parse("plan.json", text).map_err(|error| error.to_string())?;
-    Plan::assemble(PlanFile::default(), Some((file, "plan.json", text)), None, Faults::default(), 1)
+    Request::new(PlanFile::default())
+        .with_file(file, "plan.json", text)
+        .resolve_or(1)
         .map_err(|error| error.to_string())
 }
 
 #[test]
 fn missing_fields_have_defaults() {
     let flags = PlanFile { system: Some("raft".into()), ..PlanFile::default() };
-    let plan = Plan::assemble(flags, None, None, Faults::default(), 77).unwrap();
+    let plan = Request::new(flags).resolve_or(77).unwrap();
     assert_eq!((plan.nodes, plan.concurrency, plan.seed, &*plan.workload), (5, 10, Seed(77), "register"));
     assert_eq!(plan.time_limit, Duration::from_secs(15));
     assert!(plan.kinds().contains(&FaultKind::SlowDisk), "slow-disk comes with power-off");
@@ -22,9 +28,7 @@ fn missing_fields_have_defaults() {
 fn flags_override_the_file() {
     let text = r#"{"version":1,"system":"raft","nodes":3,"rate":9}"#;
     let flags = PlanFile { nodes: Some(7), ..PlanFile::default() };
-    let plan =
-        Plan::assemble(flags, Some((parse("f", text).unwrap(), "f", text)), None, Faults::default(), 1)
-            .unwrap();
+    let plan = Request::new(flags).with_file(parse("f", text).unwrap(), "f", text).resolve_or(1).unwrap();
     assert_eq!((plan.nodes, plan.rate), (7, 9));
 }
 
@@ -118,9 +122,7 @@ fn errors_name_file_line_and_reason() {
 fn all_means_every_kind_that_the_system_supports() {
     let kinds = |system: &str| {
         let flags = PlanFile { system: Some(system.into()), ..PlanFile::default() };
-        let faults =
-            Faults { kinds: Some(parse_kinds("all", &[]).unwrap()), interval: None, ..Faults::default() };
-        Plan::assemble(flags, None, None, faults, 1).unwrap().kinds()
+        Request::new(flags).with_faults(parse_kinds("all", &[]).ok(), None).resolve(1).unwrap().kinds()
     };
     assert!(kinds("raft").contains(&FaultKind::Membership));
     assert_eq!(kinds("paxos").len() + 1, kinds("raft").len());
@@ -132,9 +134,8 @@ fn a_fault_that_the_world_cannot_inject_is_refused_with_the_reason() {
         let text = format!("{{\"version\":1,\"system\":\"raft\",\n\"nemesis\":{nemesis}}}");
         let file = parse("plan.json", &text).unwrap();
         let assemble = |environment| {
-            let faults = Faults { environment, ..Faults::default() };
-            let file = Some((file.clone(), "plan.json", &text[..]));
-            Plan::assemble(PlanFile::default(), file, None, faults, 1).map_err(|error| error.to_string())
+            let request = Request::new(PlanFile::default()).with_file(file.clone(), "plan.json", &text);
+            request.on(environment, Machine::default()).resolve(1).map_err(|error| error.to_string())
         };
         assemble(Environment::Simulation).expect("a simulation can do everything");
         assemble(Environment::Processes).map(|plan| plan.kinds())
@@ -162,9 +163,8 @@ fn a_fault_that_the_world_cannot_inject_is_refused_with_the_reason() {
     // `all` means the faults that the world supports.
     let flags = PlanFile { system: Some("raft".into()), ..PlanFile::default() };
     let all = |environment| {
-        let faults =
-            Faults { kinds: Some(parse_kinds("all", &[]).unwrap()), environment, ..Faults::default() };
-        Plan::assemble(flags.clone(), None, None, faults, 1).unwrap().kinds()
+        let request = Request::new(flags.clone()).with_faults(parse_kinds("all", &[]).ok(), None);
+        request.on(environment, Machine::default()).resolve(1).unwrap().kinds()
     };
     assert!(all(Environment::Simulation).contains(&FaultKind::Isolate));
     assert_eq!(
@@ -216,8 +216,7 @@ fn every_allowed_behaviour_has_a_plan_that_can_be_run() {
                 behaviour: Some(behaviour.name.into()),
                 ..PlanFile::default()
             };
-            Plan::assemble(flags, None, None, Faults::default(), 1)
-                .unwrap_or_else(|error| panic!("{}: {error}", behaviour.name));
+            Request::new(flags).resolve_or(1).unwrap_or_else(|error| panic!("{}: {error}", behaviour.name));
         }
     }
 }
@@ -231,8 +230,7 @@ fn every_bug_has_a_plan_that_can_be_run() {
                 bugs: vec![bug.name.into()],
                 ..PlanFile::default()
             };
-            Plan::assemble(flags, None, None, Faults::default(), 1)
-                .unwrap_or_else(|error| panic!("{}: {error}", bug.name));
+            Request::new(flags).resolve_or(1).unwrap_or_else(|error| panic!("{}: {error}", bug.name));
         }
     }
 }
@@ -292,12 +290,8 @@ fn a_program_gets_the_faults_that_it_promises_to_survive_and_none_is_dropped_sil
             fabric: Some(FabricKind::Loopback),
             ..PlanFile::default()
         };
-        let faults = Faults {
-            kinds: Some(parse_kinds(list, &[]).unwrap()),
-            machine: capable_machine(),
-            ..Faults::default()
-        };
-        Plan::assemble(flags, None, None, faults, 1).map_err(|error| error.to_string())
+        let request = Request::new(flags).with_faults(Some(parse_kinds(list, &[]).unwrap()), None);
+        request.on(Environment::Simulation, capable_machine()).resolve(1).map_err(|error| error.to_string())
     };
     assert!(!plan("", 3, "all").unwrap().kinds().contains(&FaultKind::Wipe));
     assert!(plan("", 3, "all,wipe").unwrap().kinds().contains(&FaultKind::Wipe));
@@ -306,7 +300,7 @@ fn a_program_gets_the_faults_that_it_promises_to_survive_and_none_is_dropped_sil
     assert!(plan(":cache", 3, "stop").unwrap_err().contains("durable = false"));
     let cache = plan(":cache", 3, "all").unwrap();
     for name in ["kill", "restart", "stop", "rolling-restart", "fsync-error", "bit-flip"] {
-        assert!(!is_applicable(name.parse().unwrap(), &cache.system, 3), "{name}");
+        assert!(!support::suits(name.parse().unwrap(), &cache.system, 3), "{name}");
     }
 }
 
@@ -314,7 +308,7 @@ fn a_program_gets_the_faults_that_it_promises_to_survive_and_none_is_dropped_sil
 fn options_rule_out_faults_workloads_and_scenarios() {
     let plan = |fields: &str| {
         let file = parse("plan", &format!(r#"{{"version": 1, {fields}}}"#)).unwrap();
-        Plan::assemble(file, None, None, Faults::default(), 1)
+        Request::new(file).resolve_or(1)
     };
     let one_copy = r#""system": "ceph", "options": {"min-size": 1}"#;
     let repeating = r#""system": "queue", "options": {"idempotence": "off"}"#;
@@ -455,7 +449,7 @@ fn errors_in_toml_name_file_line_and_reason() {
     ] {
         let text = &*format!("# Some \"nodes\", nope.\nversion = 1\nsystem = 'raft'\n{rest}");
         let plan = parse("plan.toml", text).and_then(|file| {
-            Plan::assemble(PlanFile::default(), Some((file, "plan.toml", text)), None, Faults::default(), 1)
+            Request::new(PlanFile::default()).with_file(file, "plan.toml", text).resolve_or(1)
         });
         let error = plan.unwrap_err().to_string();
         assert!(error.starts_with(expected), "{error}");
@@ -468,8 +462,9 @@ fn a_workload_refuses_an_option_that_it_lacks_and_a_value_out_of_range() {
         let text = format!(
             "version = 1\nsystem = 'raft'\nworkload = 'set'\nrate = 9\n[workload-options]\n{options}"
         );
-        let file = (parse("plan.toml", &text).unwrap(), "plan.toml", text.as_str());
-        Plan::assemble(PlanFile::default(), Some(file), None, Faults::default(), 1)
+        Request::new(PlanFile::default())
+            .with_file(parse("plan.toml", &text).unwrap(), "plan.toml", &text)
+            .resolve(1)
     };
     let plan = assemble("reads = '90%'\nkeys = 1").unwrap();
     assert_eq!(json!(plan.to_file())["workload-options"], json!({"keys": 1, "reads": "90%"}));
@@ -496,8 +491,8 @@ fn a_sweep_draws_a_mix_for_some_seeds_but_keeps_what_the_user_has_set() {
 #[test]
 fn every_mix_of_transactions_has_some_with_several_steps() {
     let flags = parse("flags", r#"{"version": 1, "system": "raft"}"#).unwrap();
-    let plan = Plan::assemble(flags, None, None, Faults::default(), 1).unwrap();
-    let plan = Plan { workload: "append".to_owned(), ..plan };
+    let plan = Request::new(flags).resolve_or(1).unwrap();
+    let plan = plan.changed(|new| new.workload = "append".to_owned()).unwrap();
     let mut rng = Seed(1).rng();
     let mixes = (0..100).map(|_| plan.random_mix(&mut rng).to_string());
     let short: Vec<String> = mixes.filter(|mix| mix.contains("transaction-length=1")).collect();
@@ -505,7 +500,7 @@ fn every_mix_of_transactions_has_some_with_several_steps() {
 }
 
 /// A machine on which every check passes.
-fn capable_machine() -> Machine {
+pub(crate) fn capable_machine() -> Machine {
     Machine {
         read_program: |argument, settings| Ok(system_files::read_alone(argument, settings)?),
         check_tun: |_| Ok(()),
@@ -528,8 +523,8 @@ fn program_on(machine: Machine, kinds: Option<&str>) -> Result<Plan, PlanError> 
     std::fs::write(&file, text).unwrap();
     let system = Some(file.path().display().to_string());
     let kinds = kinds.map(|list| parse_kinds(list, &[]).unwrap());
-    let faults = Faults { kinds, interval: None, environment: Environment::Processes, machine };
-    Plan::assemble(PlanFile { system, nodes: Some(3), ..PlanFile::default() }, None, None, faults, 1)
+    let request = Request::new(PlanFile { system, nodes: Some(3), ..PlanFile::default() });
+    request.with_faults(kinds, None).on(Environment::Processes, machine).resolve(1)
 }
 
 #[test]
@@ -565,6 +560,5 @@ fn the_plan_of_a_reference_system_checks_nothing_on_the_machine() {
         ..Machine::default()
     };
     let flags = PlanFile { system: Some("raft".into()), ..PlanFile::default() };
-    let faults = Faults { environment: Environment::Processes, machine, ..Faults::default() };
-    Plan::assemble(flags, None, None, faults, 1).unwrap();
+    Request::new(flags).on(Environment::Processes, machine).resolve(1).unwrap();
 }

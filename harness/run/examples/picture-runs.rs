@@ -9,8 +9,7 @@ use std::path::Path;
 
 use rashomon_core::{DurationRange, Map, NodeId, Validity, Value};
 use rashomon_plan::registry::{Extensions, extend};
-use rashomon_plan::{Environment, Faults, Plan, PlanFile, Simulation};
-use rashomon_run::interpreter::shell::no_faults;
+use rashomon_plan::{Mode, PlanFile, Request, Simulation};
 use rashomon_run::{ScriptedRun, simulate_script};
 use rashomon_sim::Timing;
 use serde::Deserialize;
@@ -86,12 +85,10 @@ fn simulate(system: &str, name: &str, picture: Picture) -> Result<Value, Box<dyn
         nodes,
         workload,
         options,
-        nemesis: Some(no_faults()),
         simulation: Some(Simulation { timing, ..Simulation::default() }),
         ..PlanFile::default()
     };
-    let faults = Faults { environment: Environment::Simulation, ..Faults::default() };
-    let plan = Plan::assemble(file, None, None, faults, 1)?.by_hand();
+    let plan = Request::new(file).in_mode(Mode::Shell).resolve(1)?;
 
     let lines = setup.lines().chain(script.lines()).map(str::to_owned).collect();
     let ScriptedRun { verdict, is_complete, transcript } = simulate_script(&plan, lines)?;

@@ -49,8 +49,8 @@ impl TimeBudget {
         Some(self.length.saturating_sub(self.start.as_ref()?.elapsed()))
     }
 
-    /// The time that is left for simulations, apart from their report. `None` without a deadline.
-    pub fn left_for_simulations(&self) -> Option<Duration> {
+    /// The time that is left for runs, apart from their report. `None` without a deadline.
+    pub fn left_before_report(&self) -> Option<Duration> {
         Some(self.left()?.saturating_sub(wrap_up(self.length)))
     }
 

@@ -6,7 +6,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use rashomon_core::FaultKind;
-use rashomon_plan::{Learned, Nemesis, Plan};
+use rashomon_plan::{Learned, Plan};
 
 use crate::{FinishedRun, TimeBudget};
 
@@ -62,11 +62,7 @@ impl Experience {
     /// Adds what was learned to a plan whose run is about to begin.
     pub fn begin(&self, plan: &mut Plan) -> SearchRun {
         let mut state = self.state();
-        if let Nemesis::Random(random) = &mut plan.nemesis
-            && random.adaptive().is_some()
-        {
-            random.learned.add(&state.total());
-        }
+        plan.learn(&state.total());
         state.running.insert(plan.seed.0, Running::default());
         if state.running.len() > 1 {
             state.running.values_mut().for_each(|run| run.has_overlapped = true);
@@ -140,16 +136,14 @@ impl SearchRun {
 
 #[cfg(test)]
 mod tests {
-    use rashomon_plan::{Faults, parse};
+    use rashomon_plan::{Request, parse};
 
     use super::*;
 
     #[test]
     fn a_run_needs_time_for_its_overhead_and_gets_what_others_have_learned() {
         crate::register_systems();
-        let assemble = |text: &str| {
-            Plan::assemble(parse("plan", text).unwrap(), None, None, Faults::default(), 1).unwrap()
-        };
+        let assemble = |text: &str| Request::new(parse("plan", text).unwrap()).resolve_or(1).unwrap();
         let learned: Learned = serde_json::from_str(r#"{"reactions": {"kill": {"after": "7s"}}}"#).unwrap();
         let overhead = Duration::from_hours(1);
         let experience = Experience::default();
@@ -158,7 +152,7 @@ mod tests {
         assert_eq!(first.exchange(learned.clone(), overhead), None);
         assert!(!experience.fits(&plan, &TimeBudget::start(overhead)));
         assert!(experience.fits(&plan, &TimeBudget::start(overhead * 2)));
-        plan.seed.0 += 1;
+        plan = plan.with_seed(rashomon_core::Seed(2));
         let second = experience.begin(&mut plan);
         assert_eq!(second.exchange(Learned::default(), overhead).as_ref(), Some(&learned));
         let stored = assemble(&serde_json::to_string(&plan.to_file()).unwrap());

@@ -1,5 +1,7 @@
 //! The progress of a run as events: the terminal and the log of a CI job show the same ones.
 
+use std::time::Duration;
+
 use rashomon_core::{Disruption, FaultId, NodeId, NodeNames, Op, Time};
 use rashomon_results::trials::TrialResult;
 
@@ -72,6 +74,8 @@ pub enum Event<'a> {
     Waiting(&'a str),
     /// The state of the nodes at the tick that has just been sent.
     Nodes(NodeStates<'a>),
+    /// How much time the stalls of the machine have taken so far. It precedes a tick.
+    Stalled(Duration),
     /// The time in the run, at least ten times a second.
     Tick(Time),
 }
@@ -129,7 +133,7 @@ impl Observer for Logged<'_> {
             Event::Violation(text) => tracing::warn!("violation: {text}"),
             Event::Problem(text) => tracing::warn!("{text}"),
             Event::Waiting(text) => tracing::info!("waiting for {text}"),
-            Event::Op(_) | Event::Nodes(_) | Event::Tick(_) | Event::FreshCluster => {}
+            Event::Op(_) | Event::Nodes(_) | Event::Stalled(_) | Event::Tick(_) | Event::FreshCluster => {}
         }
         match event {
             Event::Injected(id, fault, target) => {

@@ -9,7 +9,7 @@ use rashomon_core::{Cause, History, Op, Process, Seed, Validity};
 use rashomon_kit::testing::with_short_memory;
 use rashomon_plan::draw::plan_of;
 use rashomon_plan::registry::{self, Extensions};
-use rashomon_plan::{Faults, Plan, PlanFile, System, scenarios};
+use rashomon_plan::{Plan, PlanFile, Request, System, scenarios};
 use rashomon_run::progress::NoObserver;
 use rashomon_run::{SimulatedRun, Source, simulate};
 use rashomon_search::sweep::check;
@@ -25,7 +25,7 @@ fn register_systems() {
 /// Parses a plan. Its default seed is 1.
 fn plan(text: &str) -> Plan {
     register_systems();
-    Plan::assemble(rashomon_plan::parse("plan", text).unwrap(), None, None, Faults::default(), 1).unwrap()
+    Request::new(rashomon_plan::parse("plan", text).unwrap()).resolve_or(1).unwrap()
 }
 
 fn correct_systems() -> impl Iterator<Item = System> {
@@ -38,7 +38,7 @@ fn every_scenario_passes_alone_and_has_its_row() {
         let name = &system.name;
         let short = plan(&format!(r#"{{"version": 1, "system": "{name}", "time-limit": "2s", "rate": 50}}"#));
         for scenario in scenarios::supported(&system) {
-            let verdict = check(&Plan { scenarios: vec![scenario], ..short.clone() });
+            let verdict = check(&short.changed(|new| new.scenarios = vec![scenario]).unwrap());
             let has_row = verdict.checkers.iter().any(|row| row.checker == scenario.name());
             assert!(has_row && verdict.class.is_none(), "{name}, {}: {}", scenario.name(), verdict.summary);
         }
@@ -67,7 +67,7 @@ fn runs_of_all_workloads() -> impl Iterator<Item = (String, Plan, SimulatedRun)>
             r#"{{"version": 1, "system": "{name}", "workload": "{workload}", "time-limit": "8s", "rate": 100}}"#
         );
         (0..4).map(move |seed| {
-            let plan = Plan { seed: Seed(seed), ..plan(&text) };
+            let plan = plan(&text).changed(|new| new.seed = Seed(seed)).unwrap();
             let interrupted = AtomicBool::new(false);
             let run = simulate(Source::Plan(&plan), Limits::default(), false, &mut NoObserver, &interrupted);
             (format!("{name}, {workload}, seed {seed}"), plan, run.unwrap())
@@ -126,8 +126,7 @@ fn most_vacuous_seeds_become_valid_with_backoff() {
     register_systems();
     let flags = PlanFile { system: Some("gfs".to_owned()), ..PlanFile::default() };
     let is_vacuous_without = |plan: &Plan| {
-        let mut plan = plan.clone();
-        plan.simulation.backoff_at = None;
+        let plan = plan.changed(|plan| plan.simulation.backoff_at = None).unwrap();
         check(&plan).is_vacuous()
     };
     let plans: Vec<Plan> =

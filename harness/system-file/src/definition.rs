@@ -5,9 +5,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use rashomon_adapters::{ClientProtocol, ValueSize};
+use rashomon_core::Value;
 use rashomon_core::recovery::Share;
 use rashomon_core::rpc::RequestExample;
-use rashomon_core::{Seed, Value};
 use rashomon_user_text::Template;
 use rashomon_user_text::fields::ProgramError;
 
@@ -202,17 +202,6 @@ impl Program {
         export: ExportImage,
     ) -> Result<Program, ProgramError> {
         file::parse(folder, name, selection, known, export)
-    }
-
-    /// Chooses a random value for each setting in `[explore.settings]`, except for settings that the user has
-    /// set.
-    pub fn draw_settings(&self, seed: Seed) -> impl Iterator<Item = (String, String)> {
-        let open =
-            self.explored_settings.iter().filter(|(name, _)| !self.selection.settings.contains_key(name));
-        open.map(move |(name, values)| {
-            let position = seed.split("settings").split(name).0 % values.len() as u64;
-            (name.clone(), values[position as usize].clone())
-        })
     }
 
     /// Checks that the program is installed. Returns its version, if the file has a command that prints it.

@@ -2,8 +2,8 @@
 
 use std::path::Path;
 
-use rashomon_user_text::secrets;
 use rashomon_core::{FaultKind, NodeId, Serves, Wipes};
+use rashomon_user_text::secrets;
 
 use super::context::{NodeAddresses, NodeContext};
 use super::file::launch::Launch;
@@ -228,16 +228,5 @@ impl Program {
     /// Whether its file says how to find the leader.
     pub fn has_leader(&self) -> bool {
         self.roles.iter().any(|role| role.leader.is_some())
-    }
-
-    /// The fields of an event, if the system file defines that event.
-    pub fn event_fields(&self, event: &str) -> Option<Vec<&str>> {
-        let (_, pattern) = self
-            .roles
-            .iter()
-            .filter_map(|role| role.launch.log())
-            .flat_map(|log| &log.events)
-            .find(|(name, _)| *name == event)?;
-        Some(pattern.example.capture_names().flatten().collect())
     }
 }

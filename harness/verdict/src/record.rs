@@ -23,8 +23,6 @@ pub const MAX_KEPT: usize = 20;
 /// Maximum number of runs of a command that repeats a failure. A failure that shows in every third run is
 /// then missed less than 2% of the time.
 pub const MAX_TRIES: u32 = 10;
-/// The flags that change how a run ends, and are no part of its plan.
-const JUDGING_FLAGS: [&str; 2] = ["--no-known", "--full-length"];
 
 /// Everything that the verdict on a run depends on, apart from the history, the samples of recoveries and the
 /// logs of the nodes.
@@ -71,17 +69,12 @@ pub enum Retry {
 impl Facts {
     /// The command that tries several times to repeat a violation of the run in `folder`.
     pub(crate) fn retry_command(&self, folder: &str) -> Option<String> {
-        let command = self.info.command.as_deref()?;
+        let command = self.info.command_line()?;
         let once = match self.retry? {
-            Retry::SameCommand => command.to_owned(),
-            Retry::Replay => {
-                let mut words = command.split(' ');
-                let replay = [words.next()?, "test", "--replay", &shlex::try_quote(folder).ok()?].join(" ");
-                let flags = words.filter(|word| JUDGING_FLAGS.contains(word));
-                flags.fold(replay, |replay, flag| format!("{replay} {flag}"))
-            }
+            Retry::SameCommand => command,
+            Retry::Replay => command.replaying(folder)?,
         };
-        Some(format!("{once} --times {MAX_TRIES} --until-failure"))
+        Some(once.until_failure(MAX_TRIES).to_string())
     }
 
     /// Corrects facts from a file. It has only the names of faults, so a custom `kill` was read as the

@@ -9,7 +9,7 @@ use rashomon_checkers::isolation::Level;
 use rashomon_core::{
     AnyProbe, FaultKind, FaultName, Invariant, NodeId, NodeNames, Origin, Role, RoleInfo, Roles,
 };
-use rashomon_plan::{ExternalProgram, KnownEntry, Plan};
+use rashomon_plan::{KnownEntry, Plan};
 use serde::{Deserialize, Serialize};
 
 use crate::Record;
@@ -96,7 +96,7 @@ impl Rules {
                 .map(|one| one.name.to_owned())
                 .collect(),
             settle: system.settle,
-            expected_errors: system.kind.external().and_then(ExternalProgram::expected_errors),
+            expected_errors: system.declared.expected_errors,
             // The clients of a measured run go on until the system has recovered.
             time_limit: (plan.clocks.is_time_limit_set && plan.measure.is_none()).then_some(plan.time_limit),
             stretch: plan.clocks.stretch,

@@ -14,7 +14,7 @@ use serde::{Deserialize, Serialize};
 use crate::model::earlier::EarlierResults;
 use crate::model::systems::some_of;
 use crate::text::describe;
-use crate::{Case, FindingGroup, Status, StoreError};
+use crate::{Case, CommandLine, FindingGroup, Status, StoreError};
 
 /// Maximum number of earlier cases that are kept for one finding.
 const MAX_CASES: usize = 20;
@@ -108,7 +108,10 @@ impl EarlierCase {
     }
 
     fn is_simulated(&self) -> bool {
-        self.command.as_ref().is_some_and(|command| command.split(' ').nth(1) == Some("sim"))
+        self.command
+            .as_deref()
+            .and_then(CommandLine::parse)
+            .is_some_and(|command| command.verb() == Some("sim"))
     }
 }
 

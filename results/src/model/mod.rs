@@ -3,6 +3,7 @@
 pub mod anomalies;
 pub mod assertions;
 pub(crate) mod blame;
+pub(crate) mod command;
 pub mod comparison;
 pub(crate) mod points;
 pub mod faults;

@@ -5,25 +5,26 @@ use std::ops::ControlFlow;
 use std::sync::Mutex;
 
 use clap::Args;
+use rashomon_core::shell::quoted;
 use rashomon_core::{FabricKind, FaultKind};
 use rashomon_plan::draw::describe;
-use rashomon_plan::{Environment, Plan, PlanError};
-use rashomon_results::{SearchSpace, Shard, Suite, counted};
+use rashomon_plan::{Environment, Mode, Plan, Values};
+use rashomon_results::{CommandLine, SearchSpace, Shard, Suite, counted};
 use rashomon_run::{Experience, FinishedRun, RunError, SearchRun, Settings, TimeBudget};
 use rashomon_search::side_by_side;
-use rashomon_search::sweep::{Exploration, MAX_CLUSTERS, PlanRunner, Sweep, seed_name, workload_order};
+use rashomon_search::sweep::{Exploration, MAX_CLUSTERS, PlanRunner, Series, Stop, Sweep, Turn, seed_name};
 
 use crate::driver::Driver;
 use crate::exit::{CommandError, Exit, fail};
 use crate::input::flags::{BudgetArguments, PlanArguments};
-use crate::input::plan::{self, PlanRequest};
+use crate::input::plan;
 use crate::kubernetes::KubernetesArguments;
 use crate::output::flags::OutputArguments;
 use crate::output::progress;
 use crate::output::results::{
     Highlights, Unfinished, conclude_suite, print, print_paragraph, sort_by_finding,
 };
-use crate::selection::{Selection, SuiteArguments, can_overlap};
+use crate::selection::{Member, Selection, SeriesFlags, SuiteArguments, Verb, can_overlap};
 
 /// Search for bugs in real processes, with random workloads, loads and faults.
 ///
@@ -68,23 +69,12 @@ pub(crate) struct ExploreArguments {
     pub(crate) kubernetes: KubernetesArguments,
 }
 
-/// The seeds of one system.
-struct Work {
-    flags: PlanArguments,
-    request: PlanRequest,
-    shard: Shard,
-    /// The plan of the first seed.
-    first: Plan,
-    workloads: Vec<String>,
-}
-
 /// The search of one system.
 struct Explore<'a> {
     arguments: &'a ExploreArguments,
-    selection: &'a Selection,
+    selection: &'a Selection<'a>,
     /// The position of the system in the selection.
     system: usize,
-    work: &'a Work,
     driver: Driver,
     view: &'a progress::SuiteView,
 }
@@ -100,38 +90,32 @@ struct Results {
     restarts: u64,
 }
 
-impl Work {
-    /// Returns the plan of the system that `flags` name without random choices, and the work.
-    fn new(flags: PlanArguments, shard: Shard) -> Result<(Plan, Work), PlanError> {
-        let request = PlanRequest::read(&flags, None, Environment::Processes)?;
-        let start = request.seed().unwrap_or_else(|| shard.align(plan::fresh_seed()));
-        let asked = request.plan(None, start)?;
-        let first = request.drawn_with_workload(start, &asked.workload)?;
-        let workloads = workload_order(&asked.system.workloads, asked.seed);
-        Ok((asked, Work { flags, request, shard, first, workloads }))
-    }
-
-    /// The number of seeds in this shard. `None` if only the budget ends them.
-    fn count(&self, arguments: &ExploreArguments) -> Option<u64> {
-        arguments.seeds.map(|seeds| self.shard.count(seeds))
-    }
-}
-
 pub(crate) fn run(arguments: &ExploreArguments) -> Result<Exit, CommandError> {
     let time = arguments.budget.start();
-    let selecting = (&arguments.suite, &arguments.plan, arguments.shard);
-    let (selection, works) = Selection::new("explore", Environment::Processes, selecting, Work::new)?;
-    let is_adaptive = arguments.jobs.is_none() && !selection.is_several() && can_overlap(&works[0].first);
+    let selection = Selection::new(SeriesFlags {
+        verb: Verb::Explore,
+        mode: Mode::Search,
+        plan: &arguments.plan,
+        suite: &arguments.suite,
+        budget: &arguments.budget,
+        seeds: arguments.seeds,
+        times: None,
+        shard: arguments.shard,
+        replay: None,
+        only: &[],
+        own: CommandLine::default(),
+    })?;
+    let members = &selection.members;
+    let is_adaptive = arguments.jobs.is_none() && !selection.is_several() && can_overlap(&members[0].first);
     let jobs = if is_adaptive { MAX_CLUSTERS } else { selection.default_jobs() };
-    let plans = works.iter().map(|work| &work.first);
-    let mut driver = Driver::for_plans(Environment::Processes, plans, &arguments.output)?
+    let mut driver = Driver::for_plans(Environment::Processes, selection.plans(), &arguments.output)?
         .with_jobs(arguments.jobs.map_or(jobs, usize::from));
     driver.shared.use_known = !arguments.no_known;
     driver.shared.budget = time;
 
     // A search learns from its earlier runs. So each system gets one share of the time, without a break.
-    let has_seeds = |system: &usize| !selection.is_several() || works[*system].count(arguments) != Some(0);
-    let waiting: Vec<usize> = (0..works.len()).filter(has_seeds).collect();
+    let has_seeds = |system: &usize| !selection.is_several() || members[*system].seeds.runs() != Some(0);
+    let waiting: Vec<usize> = (0..members.len()).filter(has_seeds).collect();
     let lanes = driver.jobs().min(waiting.len()).max(1);
     let share = |systems_left: usize| {
         let turns = u32::try_from(systems_left.div_ceil(lanes)).unwrap_or(u32::MAX);
@@ -141,51 +125,47 @@ pub(crate) fn run(arguments: &ExploreArguments) -> Result<Exit, CommandError> {
         }
     };
     for system in &waiting {
-        let reason = share(waiting.len()).check_run(&works[*system].first);
+        let reason = share(waiting.len()).check_run(&members[*system].first);
         let each = if selection.is_several() { ", for each system in turn" } else { "" };
         reason.map_err(|reason| CommandError::usage(&format!("{reason}{each}")))?;
     }
 
     let unfinished = selection.begin(&arguments.output)?;
     let view = progress::SuiteView::start("runs", None, arguments.budget.budget);
-    let explore = |system: usize, driver| Explore {
-        arguments,
-        selection: &selection,
-        system,
-        work: &works[system],
-        driver,
-        view: &view,
-    };
+    let explore =
+        |system: usize, driver| Explore { arguments, selection: &selection, system, driver, view: &view };
     let search = |(turn, system): (usize, &usize)| {
         let part = driver.part(share(waiting.len() - turn), driver.jobs() / lanes);
         let explore = explore(*system, part);
         let (sweep, results) = explore.search(is_adaptive);
         (*system, explore.conclude(sweep, results))
     };
-    let mut parts: Vec<Option<(Suite, Results)>> = works.iter().map(|_| None).collect();
+    let mut parts: Vec<Option<(Suite, Results)>> = members.iter().map(|_| None).collect();
     side_by_side(waiting.iter().enumerate(), lanes, &driver.interrupted, search, |(system, part)| {
         parts[system] = Some(part);
         ControlFlow::Continue(())
     });
     view.finish();
     let parts = parts.into_iter().enumerate().map(|(system, part)| {
-        part.unwrap_or_else(|| explore(system, driver.clone()).conclude(Sweep::default(), Results::default()))
+        part.unwrap_or_else(|| {
+            let explore = explore(system, driver.clone());
+            explore
+                .conclude(explore.series().close(Sweep::default(), members[system].seeds), Results::default())
+        })
     });
     let (parts, results) = parts.unzip();
-    let flags = arguments.budget.flags_with(arguments.seeds);
-    let mut suite = selection.join(parts, &flags, &driver);
-    let asked = works.iter().try_fold(0_u64, |sum, work| sum.checked_add(work.count(arguments)?));
-    driver.add_budget_notes(&mut suite, asked);
+    let suite = selection.join(parts, &driver);
     Ok(conclude(arguments, &suite, results, unfinished))
 }
 
 /// Estimates which workloads and faults a long search would use, by sampling the plans of several seeds.
-fn space(request: &PlanRequest, first: &Plan) -> SearchSpace {
+fn space(Member { request, first, .. }: &Member) -> SearchSpace {
     const SAMPLES: u64 = 64;
     let mut space = SearchSpace { system: first.system.name.clone(), ..SearchSpace::default() };
-    for plan in (0..SAMPLES).flat_map(|seed| request.with_profile(seed)) {
+    let request = request.clone().expect("a search takes no schedule").with_fixed_settings();
+    for plan in (0..SAMPLES).flat_map(|seed| request.resolve(seed)) {
         space.faults.extend(plan.kinds());
-        space.workloads.insert(plan.workload);
+        space.workloads.insert(plan.workload.clone());
     }
     space
 }
@@ -198,10 +178,10 @@ impl PlanRunner for Explore<'_> {
     fn run(&self, plan: &Plan, link: &SearchRun) -> Result<FinishedRun, RunError> {
         // The seed alone does not determine the workload, which also depends on the run's position in the
         // search. So the command that repeats the run must name it.
-        let mut flags = self.work.flags.clone();
+        let mut flags = self.member().flags.clone();
         flags.fields.workload = Some(plan.workload.clone());
         self.log(plan, &describe(plan));
-        let command = plan::command("explore", plan, &flags) + " --seeds 1";
+        let command = plan::command("explore", plan, &flags).with_flag("--seeds", 1);
         let is_named = || self.selection.is_several() || link.has_overlapped();
         let observer = &mut self.view.trial_lines(&self.name(plan), plan, is_named);
         let settings = Settings { search: Some(link.clone()), ..self.driver.settings(plan, &command) };
@@ -210,39 +190,42 @@ impl PlanRunner for Explore<'_> {
 }
 
 impl Explore<'_> {
+    fn member(&self) -> &Member {
+        &self.selection.members[self.system]
+    }
+
+    fn series(&self) -> Series<'_> {
+        let stop = if self.arguments.keep_going { Stop::Never } else { Stop::AtViolation };
+        self.driver.series(vec![self.member().seeds], stop)
+    }
+
     fn name(&self, plan: &Plan) -> String {
         self.selection.case_name(self.system, &seed_name(plan.seed.0))
     }
 
     /// Runs one seed after another. If it `is_adaptive`, the machine's load decides how many run at once.
     fn search(&self, is_adaptive: bool) -> (Sweep, Results) {
-        let Explore { arguments, work: Work { request, shard, first, workloads, .. }, driver, .. } = self;
+        let Explore { arguments, driver, .. } = self;
+        let member @ Member { first, .. } = self.member();
         let is_limited = first.fabric == FabricKind::Loopback && first.system.kind.is_program();
         let limits = if is_limited && !first.is_exclusive() { " (without network faults)" } else { "" };
         let time = match driver.shared.budget.left() {
             Some(share) if self.selection.is_several() => format!("{:.0}s", share.as_secs_f64()),
             Some(_) | None => arguments.budget.text().unwrap_or_default(),
         };
-        let Plan { system, seed, fabric, .. } = first;
+        let Values { system, seed, fabric, .. } = &**first;
         self.view
             .print(format!("exploring {} for {time} from seed {seed}, fabric {fabric}{limits}", system.name));
         self.view.list_roles(first);
         let search = Exploration {
             runner: self,
-            budget: driver.shared.budget.clone(),
-            jobs: driver.jobs(),
+            series: self.series(),
             capacity: is_adaptive.then(Mutex::default),
-            keep_going: arguments.keep_going,
             experience: Experience::default(),
-            interrupted: &driver.interrupted,
         };
-        let plans = shard.positions(arguments.seeds.unwrap_or(u64::MAX)).map(|position| {
-            let seed = first.seed.0.wrapping_add(position);
-            let workload = &workloads[position as usize % workloads.len()];
-            let plan =
-                if position == 0 { Ok(first.clone()) } else { request.drawn_with_workload(seed, workload) };
-            plan.map_err(|error| format!("seed {seed}: {error}"))
-        });
+        let plans = |turn: Turn| {
+            member.plan(&self.selection.flags, turn).map_err(|error| format!("seed {}: {error}", turn.seed))
+        };
         let mut results = Results::default();
         let (sweep, error) = search.run(first, plans, |outcome| {
             if let Ok(run) = outcome {
@@ -260,28 +243,26 @@ impl Explore<'_> {
 
     /// Returns the suite of this system.
     fn conclude(&self, mut sweep: Sweep, mut results: Results) -> (Suite, Results) {
-        let ExploreArguments { budget, seeds, shard, .. } = self.arguments;
-        let Work { flags, request, first, .. } = self.work;
-        // Shards are merged by their command, and each may have chosen another first seed.
-        let command = if shard.part().is_some() { plan::command_as_given } else { plan::command };
-        let command = command("explore", first, flags) + &budget.flags_with(*seeds);
+        let member @ Member { flags, first, .. } = self.member();
+        let command = member.command_of_all(&self.selection.flags);
         let is_several = self.selection.is_several();
         // A system that cannot start is one unknown case among those of the other systems.
         if let Some((_, text)) = results.error.take_if(|(exit, _)| is_several && *exit == Exit::Usage) {
             sweep.cases.push(self.driver.not_started(&seed_name(first.seed.0), first, &command, text));
         }
         sweep.errors.extend(results.error.iter().map(|(_, text)| text.clone()));
-        let required = self.driver.required_cases(&mut sweep, self.work.count(self.arguments));
-        let required = if is_several { required } else { required.max(1) };
+        if !is_several {
+            sweep.required = sweep.required.max(1);
+        }
         if let Some(run) = &results.highlights.example
             && let Err(error) = run.folder.make_latest()
         {
             sweep.errors.push(error.to_string());
         }
-        let mut info = self.driver.suite_info(first, &command);
+        let mut info = self.selection.info(self.system, &self.driver);
         info.workload.clone_from(&flags.fields.workload);
         let mut suite =
-            sweep.into_suite("explore", info, *shard, required).with_spaces(vec![space(request, first)]);
+            sweep.into_suite("explore", info, self.arguments.shard).with_spaces(vec![space(member)]);
         suite.notes = std::mem::take(&mut results.highlights.notes);
         (suite, results)
     }
@@ -331,7 +312,7 @@ fn conclude(
         outln!("  report  {}", output.out.join("index.html").display());
     }
     if let Some(run) = examples.first() {
-        outln!("  next    {} shrink {}", plan::program(), plan::quoted(&run.folder.path().to_string_lossy()));
+        outln!("  next    {} shrink {}", plan::program(), quoted(&run.folder.path().to_string_lossy()));
         if !arguments.keep_going {
             outln!("  more    --keep-going goes on with the other trials");
         } else if !suite.has_several_systems() {

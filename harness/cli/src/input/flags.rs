@@ -54,7 +54,7 @@ pub(crate) struct ShardArguments {
     pub(crate) shard: Shard,
 }
 
-/// How long `test`, `sim` and `explore` take.
+/// How long a series of runs takes.
 #[derive(Debug, Args)]
 pub(crate) struct BudgetArguments {
     /// Run one seed after another for this long, and end within it.
@@ -78,12 +78,6 @@ impl BudgetArguments {
     /// The length as the flag takes it.
     pub(crate) fn text(&self) -> Option<String> {
         Some(humantime::format_duration(self.budget?).to_string().replace(' ', ""))
-    }
-
-    /// This flag and `--seeds`, for the command that repeats all runs.
-    pub(crate) fn flags_with(&self, seeds: Option<u64>) -> String {
-        let budget = self.text().map(|budget| format!(" --budget {budget}"));
-        budget.into_iter().chain(seeds.map(|seeds| format!(" --seeds {seeds}"))).collect()
     }
 }
 

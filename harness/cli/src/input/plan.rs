@@ -1,188 +1,78 @@
-//! From flags and a plan file to a valid plan, and back to the command that repeats it.
+//! From flags and a plan file to a request, and back to the command that repeats its plan.
 
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
-use std::time::Duration;
 
-pub(crate) use rashomon_core::shell::quoted;
 use rashomon_plan::system_files::portable;
-use rashomon_plan::{Demands, Environment, Plan, PlanError, PlanFile, Schedule, System, registry, schedule};
+use rashomon_plan::{
+    Environment, Mode, Plan, PlanError, PlanFile, Request, Schedule, System, registry, schedule,
+};
+use rashomon_results::CommandLine;
 use rashomon_run::{LOCAL_MACHINE, read_program};
-use rashomon_system_file::Program;
 
 use super::flags::PlanArguments;
 use super::words::conceal_settings;
 
-/// The flags and the plan file, before validation.
-#[derive(Clone)]
-pub(crate) struct PlanRequest {
-    flags: PlanFile,
-    file: Option<(PlanFile, String, String)>,
-    faults: rashomon_plan::Faults,
-    /// The system, if it is a program. Its file is read once for all seeds.
-    program: Option<Arc<System>>,
-    /// The seed in the `[defaults]` of a system file.
-    default_seed: Option<u64>,
-    /// The workload to use where the seed would otherwise choose one randomly.
-    preferred_workload: Option<String>,
-}
-
-impl PlanRequest {
-    /// Reads flags and plan file, for a run in this environment.
-    pub(crate) fn read(
-        arguments: &PlanArguments,
-        replay: Option<&Path>,
-        environment: Environment,
-    ) -> Result<PlanRequest, PlanError> {
-        let wrong = |flag: &str, reason: String| PlanError { origin: flag.to_owned(), line: None, reason };
-        let path = arguments.plan.as_deref().map(Path::new);
-        if path.is_some_and(schedule::is_schedule) {
-            return Err(wrong("--plan", "only `sim` and `test` can repeat a shrunk simulation".to_owned()));
+/// Reads the flags and the plan file, or the run to `replay`.
+pub(crate) fn read(
+    arguments: &PlanArguments,
+    replay: Option<&Path>,
+    environment: Environment,
+    mode: Mode,
+) -> Result<Request, PlanError> {
+    let wrong = |flag: &str, reason: String| PlanError { origin: flag.to_owned(), line: None, reason };
+    let path = arguments.plan.as_deref().map(Path::new);
+    if path.is_some_and(schedule::is_schedule) {
+        return Err(wrong("--plan", "only `sim` and `test` can repeat a shrunk simulation".to_owned()));
+    }
+    let read = path.map(rashomon_plan::read_with_names).transpose()?;
+    let replayed = replay.map(rashomon_plan::replay::replay).transpose()?.map(|file| (file, String::new()));
+    let origin = path.or(replay).map_or_default(|path| path.display().to_string());
+    let mut file = read.or(replayed).map(|(file, text)| (file, origin, text));
+    if let Some((file, ..)) = &mut file
+        && let Some(path) = path.map(Path::to_owned).or(replay.map(|run| run.join("plan.json")))
+        && arguments.fields.system.as_deref().is_none_or(|system| !registry::is_program(system))
+    {
+        for note in portable::locate(file, &resolved(&path), LOCAL_MACHINE)? {
+            errln!("note: {note}");
         }
-        let read = path.map(rashomon_plan::read_with_names).transpose()?;
-        let replayed =
-            replay.map(rashomon_plan::replay::replay).transpose()?.map(|file| (file, String::new()));
-        let origin = path.or(replay).map_or_default(|path| path.display().to_string());
-        let mut file = read.or(replayed).map(|(file, text)| (file, origin, text));
-        if let Some((file, ..)) = &mut file
-            && let Some(path) = path.map(Path::to_owned).or(replay.map(|run| run.join("plan.json")))
-            && arguments.fields.system.as_deref().is_none_or(|system| !registry::is_program(system))
-        {
-            for note in portable::locate(file, &resolved(&path), LOCAL_MACHINE)? {
-                errln!("note: {note}");
-            }
+    }
+    if let Some((file, ..)) = &mut file {
+        conceal_settings(&mut file.settings);
+    }
+    let mut flags = arguments.fields.clone();
+    flags.stretch |= environment == Environment::Processes && stretches_by_default();
+    let system = flags.system.as_deref().or_else(|| file.as_ref()?.0.system.as_deref());
+    let is_program = system.is_some_and(registry::is_program);
+    if let Some(name) = system.filter(|_| is_program && environment == Environment::Simulation) {
+        return Err(cannot_simulate(name));
+    }
+    for text in &arguments.set {
+        let (name, value) =
+            text.split_once('=').ok_or_else(|| wrong("--set", format!("`{text}` is not NAME=VALUE")))?;
+        if let Some(option) = name.strip_prefix("workload.") {
+            flags.workload_options.insert(option.to_owned(), value.into());
+        } else if is_program {
+            flags.settings.insert(name.to_owned(), value.to_owned());
+        } else {
+            flags
+                .options
+                .insert(name.to_owned(), value.parse::<u64>().map_or_else(|_| value.into(), Into::into));
         }
-        if let Some((file, ..)) = &mut file {
-            conceal_settings(&mut file.settings);
-        }
-        let mut flags = arguments.fields.clone();
-        flags.stretch |= environment == Environment::Processes && stretches_by_default();
-        let system = flags.system.as_deref().or_else(|| file.as_ref()?.0.system.as_deref());
-        let is_program = system.is_some_and(registry::is_program);
-        if let Some(name) = system.filter(|_| is_program && environment == Environment::Simulation) {
-            return Err(cannot_simulate(name));
-        }
-        for text in &arguments.set {
-            let (name, value) =
-                text.split_once('=').ok_or_else(|| wrong("--set", format!("`{text}` is not NAME=VALUE")))?;
-            if let Some(option) = name.strip_prefix("workload.") {
-                flags.workload_options.insert(option.to_owned(), value.into());
-            } else if is_program {
-                flags.settings.insert(name.to_owned(), value.to_owned());
-            } else {
-                flags
-                    .options
-                    .insert(name.to_owned(), value.parse::<u64>().map_or_else(|_| value.into(), Into::into));
-            }
-        }
-        let system = named_program(&flags, file.as_ref().map(|(file, ..)| file))?;
-        if let Some((file, origin, text)) = file.as_mut().filter(|_| path.is_some()) {
-            let names = system.as_ref().map_or_default(|system| system.names());
-            rashomon_plan::resolve_names(file, origin, text, names)?;
-        }
-        let program = system.as_ref().and_then(|system| system.kind.program());
-        let custom = program.map_or_default(Program::custom_faults);
-        let kinds = arguments.nemesis.as_ref().map(|text| rashomon_plan::parse_kinds(text, &custom));
-        let kinds = kinds.transpose().map_err(|error| wrong("--nemesis", error.to_string()))?;
-        let default_seed = program
-            .and_then(|program| program.defaults.iter().find(|field| field.name == "seed")?.value.as_u64());
-        let faults = rashomon_plan::Faults {
-            kinds,
-            interval: arguments.nemesis_interval,
-            environment,
-            machine: LOCAL_MACHINE,
-        };
-        Ok(PlanRequest { flags, file, faults, program: system, default_seed, preferred_workload: None })
     }
-
-    /// Returns this request with the faults of `nemesis`, which override those of the flags and the plan
-    /// file.
-    pub(crate) fn under(self, nemesis: rashomon_plan::Nemesis) -> PlanRequest {
-        let faults = rashomon_plan::Faults { kinds: None, interval: None, ..self.faults };
-        PlanRequest { flags: PlanFile { nemesis: Some(nemesis), ..self.flags }, faults, ..self }
+    let system = named_program(&flags, file.as_ref().map(|(file, ..)| file))?;
+    if let Some((file, origin, text)) = file.as_mut().filter(|_| path.is_some()) {
+        let names = system.as_ref().map_or_default(|system| system.names());
+        rashomon_plan::resolve_names(file, origin, text, names)?;
     }
-
-    /// Whether the flags or the file say when faults happen.
-    pub(crate) fn times_faults(&self) -> bool {
-        let has_nemesis = self.file.as_ref().is_some_and(|(file, ..)| file.nemesis.is_some());
-        self.faults.interval.is_some() || has_nemesis && self.faults.kinds.is_none()
+    let custom = system.as_ref().map_or_default(|system| &system.declared.custom_faults[..]);
+    let kinds = arguments.nemesis.as_ref().map(|text| rashomon_plan::parse_kinds(text, custom));
+    let kinds = kinds.transpose().map_err(|error| wrong("--nemesis", error.to_string()))?;
+    let mut request = Request::of_flags(flags).with_faults(kinds, arguments.nemesis_interval);
+    if let Some((fields, name, text)) = file {
+        request = request.with_file(fields, &name, &text);
     }
-
-    /// The plan of a seed. `base` supplies the fields that the flags and the file leave unset.
-    pub(crate) fn plan(&self, base: Option<PlanFile>, seed: u64) -> Result<Plan, PlanError> {
-        let file =
-            self.file.as_ref().map(|(file, origin, text)| (file.clone(), origin.as_str(), text.as_str()));
-        let flags = PlanFile { seed: Some(seed), ..self.flags.clone() };
-        // A search draws the number of nodes, and so cannot keep to an option that depends on it.
-        let is_drawn = base.is_some();
-        let plan = Plan::assemble_with(self.program.clone(), flags, file, base, self.faults.clone(), seed)?;
-        if !is_drawn {
-            plan.check_options(&self.flags.options)?;
-        }
-        Ok(plan)
-    }
-
-    /// Builds the plan for one seed of a search. Fields that the flags and the plan file leave unset are
-    /// chosen randomly from the seed.
-    pub(crate) fn drawn(&self, seed: u64) -> Result<Plan, PlanError> {
-        let program = self.program.iter().filter_map(|system| system.kind.program());
-        let settings: Vec<_> =
-            program.flat_map(|program| program.draw_settings(rashomon_core::Seed(seed))).collect();
-        if !settings.is_empty() {
-            // Treat the randomly chosen settings as if `--set` had given them, so that the plan records them.
-            let mut request = self.clone();
-            request.flags.settings.extend(settings);
-            conceal_settings(&mut request.flags.settings);
-            request.program = named_program(&request.flags, self.file.as_ref().map(|(file, ..)| file))?;
-            return request.drawn(seed);
-        }
-        self.with_profile(seed)
-    }
-
-    /// Like [`PlanRequest::drawn`], but does not vary the `[settings]` of a system file, and so need not read
-    /// that file again.
-    pub(crate) fn with_profile(&self, seed: u64) -> Result<Plan, PlanError> {
-        let mut drawn = rashomon_plan::draw::draw_for(
-            &self.plan(None, seed)?,
-            self.faults.environment,
-            self.time_limit(),
-        );
-        if let Some(workload) = &mut drawn.workload
-            && let Some(preferred) = &self.preferred_workload
-        {
-            workload.clone_from(preferred);
-        }
-        self.plan(Some(drawn), seed)
-    }
-
-    /// Like [`PlanRequest::drawn`], but uses `workload` where the seed would choose a workload randomly.
-    pub(crate) fn drawn_with_workload(&self, seed: u64, workload: &str) -> Result<Plan, PlanError> {
-        PlanRequest { preferred_workload: Some(workload.to_owned()), ..self.clone() }.drawn(seed)
-    }
-
-    /// The system, if it is a program.
-    pub(crate) fn program(&self) -> Option<&Program> {
-        self.program.as_ref()?.kind.program()
-    }
-
-    /// What the runs need from another machine. Only that machine can check the plan of a program.
-    pub(crate) fn demands(&self) -> Result<Demands, PlanError> {
-        if self.program.is_none() {
-            self.plan(None, 0)?;
-        }
-        let file = self.file.as_ref().map_or_default(|(file, ..)| file.clone());
-        Demands::new(self.flags.clone(), file, self.program.as_deref(), self.faults.clone())
-    }
-
-    /// The seed that the flags or the file give.
-    pub(crate) fn seed(&self) -> Option<u64> {
-        self.flags.seed.or_else(|| self.file.as_ref().and_then(|(file, ..)| file.seed)).or(self.default_seed)
-    }
-
-    /// The time limit that the flags or the file give.
-    pub(crate) fn time_limit(&self) -> Option<Duration> {
-        self.flags.time_limit.or_else(|| self.file.as_ref().and_then(|(file, ..)| file.time_limit))
-    }
+    Ok(request.with_system(system).in_mode(mode).on(environment, LOCAL_MACHINE))
 }
 
 /// The error for a program in a simulation. It names the reference system that is a model of the program.
@@ -254,23 +144,28 @@ pub(crate) fn program() -> String {
 }
 
 /// The command that runs `plan` again: the flags as they were given, and its seed.
-pub(crate) fn command(verb: &str, plan: &Plan, arguments: &PlanArguments) -> String {
+pub(crate) fn command(verb: &str, plan: &Plan, arguments: &PlanArguments) -> CommandLine {
     let mut arguments = arguments.clone();
     arguments.fields.seed = None;
-    format!("{} --seed {}", command_as_given(verb, plan, &arguments), plan.seed)
+    command_as_given(verb, plan, &arguments).with_flag("--seed", plan.seed)
 }
 
 /// The command for the system of `plan` with exactly these flags.
-pub(crate) fn command_as_given(verb: &str, plan: &Plan, arguments: &PlanArguments) -> String {
+pub(crate) fn command_as_given(verb: &str, plan: &Plan, arguments: &PlanArguments) -> CommandLine {
     command_for(verb, &[plan.system.argument().to_owned()], arguments)
 }
 
 /// The command with these arguments for its `systems`, and exactly these flags.
-pub(crate) fn command_for(verb: &str, systems: &[String], arguments: &PlanArguments) -> String {
+pub(crate) fn command_for(verb: &str, systems: &[String], arguments: &PlanArguments) -> CommandLine {
     let file = arguments.plan.as_ref().map(|file| resolved(file.as_ref()).display().to_string());
-    let mut words = [&[program(), verb.to_owned()], systems].concat();
-    words.extend(PlanArguments { plan: file, ..arguments.clone() }.words());
-    rashomon_core::shell::join_command(words)
+    CommandLine::new(&program(), verb)
+        .with(systems)
+        .with(PlanArguments { plan: file, ..arguments.clone() }.words())
+}
+
+/// The command that runs a plan file.
+pub(crate) fn command_of_file(verb: &str, file: &Path) -> CommandLine {
+    CommandLine::new(&program(), verb).with_flag("--plan", file.display())
 }
 
 /// Resolves symbolic links, since `runs/latest` will later point to another run.

@@ -2,6 +2,7 @@
 
 use std::path::Path;
 
+use rashomon_core::shell::quoted;
 use rashomon_plan::Environment;
 use rashomon_results::Suite;
 use serde_json::{Map, Value, json};
@@ -10,7 +11,7 @@ use super::files::File;
 use super::privileges::Privileges;
 use super::shard::{INPUT, STATE};
 use super::{REPEAT_WITH, Task};
-use crate::input::plan::{program, quoted};
+use crate::input::plan::program;
 
 /// The label of all objects. Its value is the name of the Job.
 pub(super) const LABEL: &str = "rashomon/job";

@@ -7,7 +7,7 @@ use std::time::Duration;
 use clap::Args;
 use clap::parser::ValueSource;
 use rashomon_plan::registry::split_variant;
-use rashomon_plan::{Demands, Environment, PlanError};
+use rashomon_plan::{Demands, Environment, Mode, PlanError, Request};
 use rashomon_results::Baseline;
 use rashomon_system_file::Program;
 use rashomon_user_text::secrets;
@@ -18,7 +18,7 @@ use super::shard::{FILES, RUNS};
 use crate::command_line::{Arguments, Command};
 use crate::exit::CommandError;
 use crate::input::flags::PlanArguments;
-use crate::input::plan::{self, PlanRequest};
+use crate::input::plan;
 use crate::output::flags::OutputArguments;
 use crate::selection::Candidate;
 
@@ -141,7 +141,7 @@ struct System<'a> {
     /// Its name or file. Empty if a plan file names it.
     argument: &'a str,
     /// `None` for a schedule.
-    request: Option<PlanRequest>,
+    request: Option<Request>,
     demands: Demands,
 }
 
@@ -164,7 +164,7 @@ impl<'a> System<'a> {
                     demands: Demands { fields, kinds: BTreeSet::new() },
                 });
             }
-            let request = PlanRequest::read(flags, replay, environment)?;
+            let request = plan::read(flags, replay, environment, Mode::Test)?;
             Ok(System { argument, demands: request.demands()?, request: Some(request) })
         };
         let mut systems: Vec<_> =
@@ -176,7 +176,7 @@ impl<'a> System<'a> {
     }
 
     fn program(&self) -> Option<&Program> {
-        self.request.as_ref()?.program()
+        self.request.as_ref()?.system()?.kind.program()
     }
 
     fn name(&self) -> &str {

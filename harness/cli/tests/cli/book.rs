@@ -158,6 +158,15 @@ fn the_tables_list_each_system() {
 }
 
 #[test]
+fn the_reference_lists_the_layers_of_a_plan() {
+    let mut table = "\n\n| order | where a value comes from |\n|---|---|\n".to_owned();
+    for (order, (_, source)) in (1..).zip(rashomon_plan::LAYERS) {
+        writeln!(table, "| {order} | {source} |").unwrap();
+    }
+    assert_part_current("docs/reference/plans.md", ["<!-- layers -->", "\n<!-- /layers -->"], &table);
+}
+
+#[test]
 fn the_reference_lists_every_tolerance() {
     let mut faults =
         BTreeMap::from([(ToleranceRule::RestartPolicy, Vec::new()), (ToleranceRule::Starvation, Vec::new())]);

@@ -13,12 +13,13 @@ use rand::seq::IndexedRandom;
 use rashomon_core::{DurationRange, FaultKind, Map, NodeId, OptionInfo, Rng, Roles, Seed, Value};
 use rashomon_sim::Timing;
 
+use crate::support::suits;
 use crate::{
-    Environment, ExternalProgram, Faults, Machine, Nemesis, Pacing, Plan, PlanError, PlanFile, Random,
-    Simulation, System, Timed, Timetable, is_applicable,
+    Mode, Nemesis, Pacing, Plan, PlanError, PlanFile, Random, Request, Simulation, System, Timed, Timetable,
+    Values,
 };
 pub(crate) use extremes::with_extremes;
-pub(crate) use observed::draw_kinds;
+pub(crate) use observed::{draw_kinds, for_search};
 pub(crate) use profile::{Feature, Profile};
 
 /// The shortest mean time between the faults of a sweep.
@@ -37,14 +38,14 @@ pub fn draw(seed: u64, system: &System, time_limit: Option<Duration>) -> PlanFil
     let mut kinds: Vec<FaultKind> = FaultKind::general()
         .filter(|kind| !kind.spec().is_extra)
         .chain(system.extra_faults.iter().copied())
-        .filter(|kind| is_applicable(*kind, system, nodes))
+        .filter(|kind| suits(*kind, system, nodes))
         .collect();
     // Keep a random third of the kinds. With every kind of fault at once, a system rarely makes progress.
     kinds.retain(|_| rng.random_range(0..3_u8) == 0);
     let delayed_messages = profile.has(Feature::DelayedMessages);
     if delayed_messages {
         kinds = kinds_with_delayed_messages(seed, profile);
-        kinds.retain(|kind| is_applicable(*kind, system, nodes));
+        kinds.retain(|kind| suits(*kind, system, nodes));
     }
     let mut of = |values: &[u64]| *values.choose(&mut rng).expect("there is something to choose from");
     let mut interval = Duration::from_millis(of(&[200, 400, 700, 1000, 1500]));
@@ -181,7 +182,7 @@ pub fn describe(plan: &Plan) -> String {
 
 /// Describes the fields of a plan that a seed could choose, in one line.
 pub fn describe_fields(plan: &Plan) -> String {
-    let Plan { nodes, rate, concurrency, workload, .. } = plan;
+    let Values { nodes, rate, concurrency, workload, .. } = &plan.values;
     let mut text = rashomon_results::counted((*nodes).into(), "node", "nodes");
     if plan.system.has_workload() {
         let _ = write!(text, ", {rate}/s from {concurrency} clients");
@@ -195,10 +196,8 @@ pub fn describe_fields(plan: &Plan) -> String {
     if !plan.mix.is_empty() {
         let _ = write!(text, ", {}", plan.mix);
     }
-    let explored = plan.system.kind.external().into_iter().flat_map(ExternalProgram::explored_settings);
-    text.extend(
-        explored.filter_map(|(name, _)| Some(format!(", {name}={}", plan.given.settings.get(name)?))),
-    );
+    let explored = plan.system.declared.explored_settings.iter();
+    text.extend(explored.filter_map(|(name, _)| Some(format!(", {name}={}", plan.settings.get(name)?))));
     match &plan.nemesis {
         Nemesis::Random(random) if random.kinds.is_empty() => text.push_str("; no faults"),
         Nemesis::Random(Random { kinds, clients, pacing, .. }) => {
@@ -238,41 +237,24 @@ pub fn describe_fields(plan: &Plan) -> String {
     text
 }
 
-/// The plan of a seed. Fields that the flags leave unset are chosen randomly.
+/// The plan of a seed in a sweep. Fields that the flags leave unset are chosen randomly.
 pub fn plan_of(seed: u64, flags: &PlanFile) -> Result<Plan, PlanError> {
-    plan_in(Environment::Simulation, Machine::default(), seed, flags)
+    Request::new(flags.clone()).in_mode(Mode::Sweep).resolve(seed)
 }
 
-/// Like [`plan_of`], in any environment.
-pub fn plan_in(
-    environment: Environment,
-    machine: Machine,
-    seed: u64,
-    flags: &PlanFile,
-) -> Result<Plan, PlanError> {
-    let flags = PlanFile { seed: Some(seed), ..flags.clone() };
-    let faults = Faults { environment, machine, ..Faults::default() };
-    let plan = |drawn| Plan::assemble(flags.clone(), None, drawn, faults.clone(), seed);
-    plan(Some(draw_for(&plan(None)?, environment, flags.time_limit)))
-}
-
-/// Chooses the random plan fields of a seed. `asked` is the plan without random choices, and `time_limit` is
-/// the limit that the user has set.
-pub fn draw_for(asked: &Plan, environment: Environment, time_limit: Option<Duration>) -> PlanFile {
-    if asked.system.kind.is_reference_as_black_box() || environment == Environment::Processes {
-        observed::draw_observed(asked, environment)
-    } else {
-        let mut drawn = draw(asked.seed.0, &asked.system, time_limit);
-        let haste = asked.system.haste(&asked.options);
-        if let Some(simulation) = &mut drawn.simulation {
-            let timing = &mut simulation.timing;
-            for range in [&mut timing.message, &mut timing.sync] {
-                range.at_least /= haste;
-                range.at_most /= haste;
-            }
+/// Chooses the random fields for a sweep. `asked` is the plan without random choices, and `time_limit` is the
+/// limit that the user has set.
+pub(crate) fn for_sweep(asked: &Plan, time_limit: Option<Duration>) -> PlanFile {
+    let mut drawn = draw(asked.seed.0, &asked.system, time_limit);
+    let haste = asked.system.haste(&asked.options);
+    if let Some(simulation) = &mut drawn.simulation {
+        let timing = &mut simulation.timing;
+        for range in [&mut timing.message, &mut timing.sync] {
+            range.at_least /= haste;
+            range.at_most /= haste;
         }
-        drawn
     }
+    drawn
 }
 
 #[cfg(test)]
@@ -314,10 +296,9 @@ mod tests {
                     (option.name.to_owned(), option.value(value))
                 };
                 let options = system.options.iter().enumerate().map(value).collect();
-                let plan =
-                    Plan::assemble(PlanFile { options, ..flags(&system) }, None, None, Faults::default(), 1);
+                let plan = Request::new(PlanFile { options, ..flags(&system) }).resolve_or(1);
                 let config = rashomon_sim::Config {
-                    options: plan.unwrap().options,
+                    options: plan.unwrap().options.clone(),
                     ..rashomon_sim::Config::new(system.nodes, Seed(1))
                 };
                 assert!(system.simulate(config).is_ok(), "{}: {combination:b}", system.name);

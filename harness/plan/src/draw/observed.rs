@@ -11,32 +11,22 @@ use rashomon_core::generator::{Mix, MixOption};
 use rashomon_core::{FaultKind, SearchGroup, Seed};
 
 use super::{Feature, Profile, draw};
-use crate::{
-    AdaptiveOptions, Capabilities, DEFAULT_KINDS, Environment, ExternalProgram, Nemesis, Plan, PlanFile,
-    Random, System, is_possible,
-};
+use crate::{AdaptiveOptions, DEFAULT_KINDS, Nemesis, Plan, PlanFile, Random, System};
 
 /// Minimum length of a run.
 const LENGTH: Duration = Duration::from_secs(30);
 
 /// Chooses the random plan of a seed, with the adaptive nemesis. `asked` is the plan without random choices.
-pub(super) fn draw_observed(asked: &Plan, environment: Environment) -> PlanFile {
+pub(crate) fn for_search(asked: &Plan) -> PlanFile {
     let system = &asked.system;
     let profile = Profile::of(asked.seed.0);
     let drawn = draw(asked.seed.0, system, None);
     let rng = &mut asked.seed.split("observed").rng();
-    let world = Capabilities::of(
-        system,
-        environment,
-        asked.machine,
-        asked.fabric,
-        system.kind.is_program().then_some(asked.disk),
-    );
-    let own =
-        system.kind.external().map_or_else(|| system.extra_faults.clone(), ExternalProgram::custom_faults);
+    let world = &asked.world;
+    let own = if system.kind.is_program() { &system.declared.custom_faults } else { &system.extra_faults };
     let is_late = profile.has(Feature::DelayedMessages);
-    let pool = FaultKind::builtin().filter(|kind| kind.spec().group.is_some()).chain(own);
-    let pool = pool.filter(|kind| is_possible(*kind, system, asked.nodes, &world)).collect();
+    let pool = FaultKind::builtin().filter(|kind| kind.spec().group.is_some()).chain(own.iter().copied());
+    let pool = pool.filter(|kind| asked.cluster().is_possible(*kind)).collect();
     let crash_points = system.durable && world.crash_points.is_ok();
     let at_least = Some(if profile.has(Feature::LongRun) { LENGTH * 3 } else { LENGTH });
     let options = AdaptiveOptions { at_least, search: true, crash_points, ..AdaptiveOptions::default() };
@@ -119,7 +109,7 @@ pub(crate) fn draw_kinds(seed: Seed, system: &System, mut pool: Vec<FaultKind>) 
         DEFAULT_KINDS.contains(kind)
             || kind.is_action()
             || has_services && is_of_services
-            || system.has_client_program() && is_of_drivers
+            || system.declared.has_client_program && is_of_drivers
     }));
     kinds.extend(preempt);
     kinds.sort_unstable();

@@ -15,10 +15,10 @@ use serde::{Deserialize, Serialize};
 use serde_json::value::RawValue;
 
 use super::{Schedule, ScheduledOp};
-use crate::file::{MAX_PLAN_BYTES, upgrade};
+use crate::file::{MAX_PLAN_BYTES, line_of, upgrade};
 use crate::{
-    Capabilities, Faults, Machine, Nemesis, Plan, PlanError, PlanFile, RecordedFault, check_recorded, exists,
-    line_of, plain, registry,
+    Environment, Machine, Nemesis, PlanError, PlanFile, RecordedFault, Request, check, exists, plain,
+    registry,
 };
 
 /// Maximum number of operations, and of messages.
@@ -139,17 +139,16 @@ fn parse_current(origin: &str, text: &str, machine: Machine) -> Result<Schedule,
     let options = flags.options.clone();
     let simulation = flags.simulation.unwrap_or_default();
     let named = flags.workload_options.clone();
-    let on_machine = Faults { machine, ..Faults::default() };
-    let plan = Plan::assemble(PlanFile::default(), Some((flags, origin, text)), None, on_machine, 0)?;
+    let request = Request::new(PlanFile::default()).with_file(flags, origin, text);
+    let mut plan = request.on(Environment::Simulation, machine).resolve_or(0)?;
     // Fields that a schedule omits get their defaults, not the values from the bug's plan.
     let mix = Mix::try_from(named).map_err(|reason| wrong(1, reason))?;
-    let plan = Plan { mix, options, simulation, ..plan };
+    (plan.values.mix, plan.values.options, plan.values.simulation) = (mix, options, simulation);
 
     let mut faults: Vec<RecordedFault> = Vec::new();
     for raw in file.faults {
         let mut fault: RecordedFault = entry(raw).map_err(|(below, why)| wrong(line(raw) + below, why))?;
-        check_recorded(&fault, &plan.system, plan.nodes, &Capabilities::SIMULATION)
-            .map_err(|reason| wrong(line(raw), reason))?;
+        check::recorded(&fault, plan.cluster()).map_err(|reason| wrong(line(raw), reason))?;
         let id = *fault.id.get_or_insert(faults.len() as u32);
         if faults.iter().any(|other| other.id == Some(id)) {
             return Err(wrong(line(raw), format!("another fault has the id {id}")));
@@ -194,7 +193,9 @@ fn parse_current(origin: &str, text: &str, machine: Machine) -> Result<Schedule,
             return Err(wrong(line(raw), "another entry has the same message".to_owned()));
         }
     }
-    let plan = if faults.is_empty() { plan } else { Plan { nemesis: Nemesis::Recorded(faults), ..plan } };
+    if !faults.is_empty() {
+        plan.values.nemesis = Nemesis::Recorded(faults);
+    }
     Ok(Schedule { plan, generated: file.generated, ops, messages, shrunk: file.shrunk })
 }
 

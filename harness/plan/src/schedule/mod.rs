@@ -11,11 +11,13 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use rashomon_core::generator::{Invocation, Mix};
-use rashomon_core::{History, Kind, Link, NodeId, Process, Time};
+use rashomon_core::{FabricKind, History, Kind, Link, NodeId, Process, Time};
 use rashomon_results::{ScheduleEntry, Shrunk};
 use rashomon_sim::Override;
 use rashomon_workloads::Workload;
 
+use crate::capabilities::affects_clients;
+use crate::plan::{HASHED_VERSION, hash_of};
 use crate::replay::recorded;
 use crate::{Nemesis, Plan, RecordedFault};
 pub(crate) use clients::ScheduledClients;
@@ -74,12 +76,11 @@ impl Schedule {
         let time_limit = end.since(Time::ZERO).max(plan.time_limit) + MARGIN;
         // A schedule repeats its run exactly, so its faults keep their nodes.
         let faults = recorded(entries).into_iter().map(|fault| RecordedFault { leader: None, ..fault });
-        let plan = Plan {
-            nemesis: Nemesis::Recorded(faults.collect()),
-            time_limit,
-            scenarios: Vec::new(),
-            ..plan.clone()
-        };
+        let plan = plan.with(|plan| {
+            plan.nemesis = Nemesis::Recorded(faults.collect());
+            plan.time_limit = time_limit;
+            plan.scenarios.clear();
+        });
         Schedule { plan, generated: false, ops, messages: BTreeMap::new(), shrunk: None }
     }
 
@@ -99,15 +100,30 @@ impl Schedule {
     /// Like [`Plan::hash`], with the operations and messages.
     pub fn hash(&self) -> String {
         let mut schedule = Schedule { shrunk: None, ..self.clone() };
-        schedule.plan.bugs.clear();
-        schedule.plan.options.clear();
-        crate::hash_of(&schedule.to_text_with(crate::HASHED_VERSION))
+        schedule.plan.values.bugs.clear();
+        schedule.plan.values.options.clear();
+        hash_of(&schedule.to_text_with(HASHED_VERSION))
     }
 
-    /// A copy of the schedule with other faults.
+    /// A copy of the schedule with fewer or weaker faults.
     pub fn with_faults(&self, faults: Vec<RecordedFault>) -> Schedule {
-        let plan = Plan { nemesis: Nemesis::Recorded(faults), ..self.plan.clone() };
+        let plan = self.plan.with(|plan| plan.nemesis = Nemesis::Recorded(faults));
         Schedule { plan, ..self.clone() }
+    }
+
+    /// The schedule with only the faults and operations that begin before `limit`.
+    pub fn up_to(&self, limit: Duration) -> Schedule {
+        let begun = self.faults().iter().filter(|fault| fault.at < limit);
+        // A fault that would end later is healed at the end.
+        let faults = begun.map(|fault| RecordedFault {
+            until: fault.until.filter(|until| *until < limit),
+            ..fault.clone()
+        });
+        let plan = self
+            .plan
+            .with(|plan| (plan.time_limit, plan.nemesis) = (limit, Nemesis::Recorded(faults.collect())));
+        let ops = self.ops.iter().filter(|op| op.at < limit).cloned().collect();
+        Schedule { plan, ops, ..self.clone() }
     }
 
     /// The clients, each with the node that it prefers.
@@ -121,7 +137,8 @@ impl Schedule {
         if self.generated {
             return self.plan.clone();
         }
-        Plan { rate: 0, mix: Mix::default(), concurrency: self.clients().len(), ..self.plan.clone() }
+        self.plan
+            .with(|plan| (plan.rate, plan.mix, plan.concurrency) = (0, Mix::default(), self.clients().len()))
     }
 
     /// The workload that repeats the listed operations.
@@ -130,9 +147,16 @@ impl Schedule {
     }
 
     /// The plan for real processes: the recorded faults, under the load of the original run.
-    pub fn live(&self) -> Plan {
+    pub fn live(&self, fabric: Option<FabricKind>, stretch: bool) -> Plan {
         const TO_SETTLE: Duration = Duration::from_secs(2);
-        Plan { time_limit: self.plan.time_limit + TO_SETTLE, ..self.plan.clone() }
+        let needs_tun = self.faults().iter().any(|fault| affects_clients(&fault.disruption));
+        let tun =
+            || (needs_tun && (self.plan.world.machine.check_tun)(false).is_ok()).then_some(FabricKind::Tun);
+        self.plan.with(|plan| {
+            plan.time_limit += TO_SETTLE;
+            plan.fabric = fabric.or_else(tun).unwrap_or(plan.fabric);
+            plan.clocks.stretch = stretch;
+        })
     }
 }
 

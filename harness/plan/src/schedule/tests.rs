@@ -116,7 +116,7 @@ fn a_schedule_takes_no_options_from_the_plan_of_its_bug() {
     let flags =
         crate::parse("plan", r#"{"version": 1, "system": "ceph", "bugs": ["divergent-entries-kept"]}"#)
             .unwrap();
-    let mut plan = Plan::assemble(flags, None, None, crate::Faults::default(), 1).unwrap();
-    assert!(!std::mem::take(&mut plan.options).is_empty());
+    let mut plan = crate::Request::new(flags).resolve_or(1).unwrap();
+    assert!(!std::mem::take(&mut plan.values.options).is_empty());
     assert!(parse("schedule", &Schedule::generated(plan).to_text()).unwrap().plan.options.is_empty());
 }

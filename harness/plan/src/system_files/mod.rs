@@ -1,14 +1,15 @@
 //! External programs, described by system files. Some of these files are bundled with Rashomon.
 //!
-//! The rest of the crate sees a program only as an [`ExternalProgram`](crate::ExternalProgram).
+//! The rest of the crate sees a program only as a [`ProgramInfo`](crate::ProgramInfo) and an
+//! [`ExternalProgram`](crate::ExternalProgram).
 
+mod declared;
 mod defaults;
 mod external;
 pub mod portable;
 mod schema;
 mod values;
 
-use std::any::Any;
 use std::collections::BTreeMap;
 use std::path::Path;
 use std::sync::Arc;
@@ -32,15 +33,7 @@ const MIN_RECOVERY_TIMEOUT: Duration = Duration::from_secs(90);
 impl SystemKind {
     /// The parsed system file of a program.
     pub fn program(&self) -> Option<&Program> {
-        let program: &dyn Any = self.external()?;
-        program.downcast_ref()
-    }
-
-    /// Like [`SystemKind::program`], for a world that keeps the file.
-    pub fn shared_program(&self) -> Option<Arc<Program>> {
-        let SystemKind::Program { program, .. } = self else { return None };
-        let program: Arc<dyn Any + Send + Sync> = program.clone();
-        program.downcast().ok()
+        if let SystemKind::Program { program, .. } = self { Some(program) } else { None }
     }
 }
 
@@ -105,6 +98,7 @@ pub fn read(
     let leads: fn(&AnyProbe) -> Option<u64> = AnyProbe::leader_term;
     let kind = SystemKind::Program { file: file.to_owned(), program: program.clone() };
     Ok(System {
+        declared: Arc::new(declared::of(&program)),
         name: program.name.clone(),
         family: "programs",
         summary: program.summary.clone(),
@@ -194,9 +188,6 @@ mod tests {
             for (setting, values) in &program.explored_settings {
                 for value in values {
                     let choice = (setting.clone(), value.clone());
-                    let draws =
-                        |seed| program.draw_settings(rashomon_core::Seed(seed)).any(|drawn| drawn == choice);
-                    assert!((0..50).any(draws), "{name} never draws {choice:?}");
                     read_alone(&name, &[choice].into()).unwrap_or_else(|error| panic!("{name}: {error}"));
                 }
             }

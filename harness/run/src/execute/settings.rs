@@ -4,7 +4,7 @@ use std::path::PathBuf;
 
 use rashomon_nemesis::can_select;
 use rashomon_plan::{KnownEntry, Plan};
-use rashomon_results::RunFolder;
+use rashomon_results::{CommandLine, RunFolder};
 use rashomon_verdict::check::Limits;
 use rashomon_verdict::{MAX_TRIES, Retry};
 
@@ -19,7 +19,7 @@ pub struct Settings {
     /// The program that runs a node when called with `node SYSTEM --config FILE`.
     pub executable: PathBuf,
     /// The command that repeats the run, shown in the report.
-    pub command: String,
+    pub command: CommandLine,
     /// The version of the system under test, shown in the report.
     pub system_version: String,
     /// Whether every packet on the `tun` network is written to `packets.pcapng`.
@@ -50,12 +50,8 @@ pub struct Settings {
 
 impl Settings {
     /// The command that runs only these trials. `None` if the command cannot select any.
-    pub(super) fn command_for(&self, trials: &[String]) -> Option<String> {
-        let mut words = vec![self.command.clone()];
-        words.extend(
-            trials.iter().map(|name| format!("--only {}", shlex::try_quote(name).unwrap_or_default())),
-        );
-        self.selects_trials.then(|| words.join(" "))
+    pub(super) fn command_for(&self, trials: &[String]) -> Option<CommandLine> {
+        self.selects_trials.then(|| self.command.clone().with_each("--only", trials))
     }
 
     /// The command that repeats only this trial of the run in `folder`, if the trial can be selected.
@@ -67,16 +63,9 @@ impl Settings {
         if !can_select(plan, trial) {
             return None;
         }
-        let once = self.command_for(&[trial.to_owned()]).or_else(|| {
-            let program = self.command.split(' ').next()?;
-            let file = folder.plan_file();
-            let words = [program, "test", "--plan", file.to_str()?, "--only", trial];
-            shlex::try_join(
-                words.into_iter().chain(self.command.split(' ').find(|word| *word == "--no-known")),
-            )
-            .ok()
-        })?;
-        Some(format!("{once} --seeds {MAX_TRIES} --until-failure"))
+        let of_plan = || self.command.test_of(["--plan", folder.plan_file().to_str()?, "--only", trial]);
+        let once = self.command_for(&[trial.to_owned()]).or_else(of_plan)?;
+        Some(once.with_flag("--seeds", MAX_TRIES).with(["--until-failure"]).to_string())
     }
 
     /// How to repeat a violation of a test or a search. Other commands offer only themselves.
@@ -91,9 +80,6 @@ impl Settings {
 
     /// The `[[known]]` entries that apply to a run.
     pub(super) fn known(&self, plan: &Plan) -> Vec<KnownEntry> {
-        match plan.system.kind.external() {
-            Some(program) if self.use_known => program.known_entries(),
-            Some(_) | None => Vec::new(),
-        }
+        if self.use_known { plan.system.declared.known.clone() } else { Vec::new() }
     }
 }

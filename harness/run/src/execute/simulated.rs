@@ -264,7 +264,7 @@ impl Sink for Memory {
 mod tests {
 
     use rashomon_core::Validity;
-    use rashomon_plan::{Faults, PlanFile};
+    use rashomon_plan::{PlanFile, Request};
 
     use super::*;
     use crate::progress::NoObserver;
@@ -276,7 +276,7 @@ mod tests {
         let system = Some("raft".to_owned());
         let workload = Some("register".to_owned());
         let flags = PlanFile { version: 1, system, workload, bugs, ..PlanFile::default() };
-        let plan = Plan::assemble(flags, None, None, Faults::default(), 1).unwrap();
+        let plan = Request::new(flags).resolve_or(1).unwrap();
         let out = tempfile::tempdir().unwrap();
         let settings = Settings {
             out: out.path().to_owned(),

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::sync::atomic::AtomicBool;
 
 use rashomon_core::{Counter, FaultKind, Validity};
-use rashomon_plan::{Faults, Plan};
+use rashomon_plan::{Plan, Request};
 use rashomon_verdict::check::Limits;
 use serde_json::json;
 
@@ -18,8 +18,7 @@ fn plan(system: &str, seed: u64, kinds: &[FaultKind], interval: &str) -> Plan {
         "version": 1, "system": system, "time-limit": "20s", "rate": 50, "seed": seed,
         "nemesis": {"kinds": kinds, "interval": interval},
     });
-    Plan::assemble(rashomon_plan::parse("test", &file.to_string()).unwrap(), None, None, Faults::default(), 0)
-        .unwrap()
+    Request::new(rashomon_plan::parse("test", &file.to_string()).unwrap()).resolve_or(0).unwrap()
 }
 
 /// A plan with all faults that Raft can have in a simulation.
@@ -63,7 +62,7 @@ fn a_wipe_hits_the_first_node_of_a_role_but_no_more_nodes_than_it_survives() {
         "nemesis": {"script": [wipe("n6"), wipe("n7")]},
     });
     let file = rashomon_plan::parse("test", &file.to_string()).unwrap();
-    let history = run(&Plan::assemble(file, None, None, Faults::default(), 0).unwrap(), false).history;
+    let history = run(&Request::new(file).resolve_or(0).unwrap(), false).history;
     let wipes = history.ops().iter().filter(|op| op.f == "start-wipe");
     assert_eq!(wipes.filter_map(|op| op.value.as_str()).collect::<BTreeSet<_>>(), ["n6"].into());
 }
@@ -85,8 +84,7 @@ fn a_seed_gives_the_same_run_every_time() {
 fn encoding_messages_and_records_changes_nothing() {
     for seed in 0..cases(1).into() {
         let [plain, encoded] = [false, true].map(|through_json| {
-            let mut plan = all_faults(seed);
-            plan.simulation.through_json = through_json;
+            let plan = all_faults(seed).changed(|plan| plan.simulation.through_json = through_json).unwrap();
             text(&run(&plan, false))
         });
         assert!(plain == encoded, "seed {seed}");
@@ -108,8 +106,7 @@ fn a_kill_of_all_nodes_includes_a_paused_one() {
     let text = r#"{"version": 1, "system": "raft", "nodes": 3, "time-limit": "4s", "rate": 20, "nemesis": {"script": [
         {"at": "1s", "do": {"fault": "pause", "target": "one"}, "for": "2s"},
         {"at": "2s", "do": {"fault": "kill", "target": "all"}, "for": "500ms"}]}}"#;
-    let plan = Plan::assemble(rashomon_plan::parse("plan", text).unwrap(), None, None, Faults::default(), 1)
-        .unwrap();
+    let plan = Request::new(rashomon_plan::parse("plan", text).unwrap()).resolve_or(1).unwrap();
     let run =
         simulate(Source::Plan(&plan), Limits::default(), false, &mut NoObserver, &AtomicBool::new(false))
             .unwrap();

@@ -9,7 +9,7 @@ use rashomon_core::recovery::SampleResult;
 use rashomon_core::{
     ActiveClock, JobsDone, Kind, NodeId, ProcessExit, ReasonKind, Stall, StallSource, Stalls, Time, Value,
 };
-use rashomon_plan::{Faults, Plan, parse};
+use rashomon_plan::{Environment, Plan, Request, parse};
 use rashomon_workloads::Workload;
 
 use super::clients::pool::Open;
@@ -39,9 +39,11 @@ pub(super) fn program_with_roles(workload: &str, keys: &str, fields: &str) -> Pl
     std::fs::write(&file, text).unwrap();
     let text =
         format!(r#"{{"version":1,"system":"{}","fabric":"loopback",{fields}}}"#, file.path().display());
-    let faults = Faults { machine: crate::LOCAL_MACHINE, ..Faults::default() };
     crate::register_systems();
-    Plan::assemble(parse("test", &text).unwrap(), None, None, faults, 1).unwrap()
+    Request::new(parse("test", &text).unwrap())
+        .on(Environment::Simulation, crate::LOCAL_MACHINE)
+        .resolve_or(1)
+        .unwrap()
 }
 
 /// The workload of a plan. It is never dropped, so that a test can return the parts that borrow it.

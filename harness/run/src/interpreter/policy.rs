@@ -78,13 +78,12 @@ impl Policy<'_> {
             lists_trials: kind.is_program(),
             has_lasting_cluster: plan.is_exclusive(),
             old_data_advice: old_data_advice(plan),
-            awaits_kubelet: system_file.is_some_and(ExternalProgram::has_pods),
+            awaits_kubelet: plan.system.declared.has_pods,
             has_membership_commands: kind.is_black_box(),
             throttles_final_reads: kind.is_program(),
             always_checks_at_end: kind.is_program(),
             has_one_deadline: kind.is_program(),
-            observes_processes: !matches!(kind, SystemKind::Service)
-                && !system_file.is_some_and(ExternalProgram::has_hosts),
+            observes_processes: !matches!(kind, SystemKind::Service) && !plan.system.declared.has_hosts,
             timeout_key: if kind.is_program() { " (`recovery-timeout`)" } else { "" },
             system_file,
         }
@@ -104,7 +103,7 @@ fn old_data_advice(plan: &Plan) -> Option<&'static str> {
         SystemKind::Program { .. } if plan.is_exclusive() => {
             "Delete it in `setup` of [cluster], which precedes each run."
         }
-        SystemKind::Program { program, .. } if !program.images().is_empty() => {
+        SystemKind::Program { .. } if !plan.system.declared.images.is_empty() => {
             "To start with an empty folder instead of a mounted one, add its path in the container to the role: \
              volumes = [\"/that/target\"]"
         }

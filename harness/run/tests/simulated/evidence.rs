@@ -7,7 +7,7 @@ use rashomon_core::rpc::{ErrorCode, RpcError};
 use rashomon_core::{
     BootError, Cause, Context, Node, Protocol, Setup, System, SystemInfo, Ticket, Validity, Value,
 };
-use rashomon_plan::{Faults, Plan, parse};
+use rashomon_plan::parse;
 use rashomon_run::progress::NoObserver;
 use rashomon_run::{Settings, simulated};
 use serde::Deserialize;
@@ -91,7 +91,7 @@ fn the_log_is_in_the_report_and_a_rejected_request_is_no_pass() {
             "nemesis": {"kinds": []},
         });
         let file = parse("test", &file.to_string()).unwrap();
-        let plan = Plan::assemble(file, None, None, Faults::default(), 1).unwrap();
+        let plan = rashomon_plan::Request::new(file).resolve_or(1).unwrap();
         let settings = Settings { out: out.path().to_owned(), ..Settings::default() };
         simulated(&plan, &settings, &mut NoObserver, &AtomicBool::new(false)).unwrap()
     };

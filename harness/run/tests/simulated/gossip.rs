@@ -9,7 +9,7 @@ use rashomon_core::rpc::Body;
 use rashomon_core::{
     BootError, Context, Node, NodeId, Protocol, Setup, System, SystemInfo, Ticket, Validity, Value,
 };
-use rashomon_plan::{Faults, Plan, parse};
+use rashomon_plan::{Request, parse};
 use rashomon_run::in_memory;
 use rashomon_verdict::check::Limits;
 use serde_json::json;
@@ -111,7 +111,7 @@ fn verdicts(system: &str, workload: &str, faults: &str) -> Vec<Validity> {
                 "nemesis":{{"kinds":[{faults}]}}}}"#
         );
         let file = parse("test", &plan).unwrap();
-        let plan = Plan::assemble(file, None, None, Faults::default(), 0).unwrap();
+        let plan = Request::new(file).resolve_or(0).unwrap();
         in_memory(&plan, Limits::default(), &AtomicBool::new(false)).unwrap().valid
     };
     (0..10).map(verdict).collect()

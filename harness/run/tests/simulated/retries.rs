@@ -3,7 +3,7 @@
 use std::sync::atomic::AtomicBool;
 
 use rashomon_core::{Kind, Validity};
-use rashomon_plan::{Faults, Plan, parse};
+use rashomon_plan::{Request, parse};
 use rashomon_run::progress::NoObserver;
 use rashomon_run::{Source, simulate};
 use rashomon_verdict::check::Limits;
@@ -15,7 +15,7 @@ fn the_history_of_a_mesh_shows_even_a_short_refusal() {
     crate::register_systems();
     let text = r#"{"version": 1, "system": "mesh", "time-limit": "100ms", "rate": 2000, "concurrency": 20,
         "scenarios": ["none"], "nemesis": {"kinds": []}}"#;
-    let plan = Plan::assemble(parse("test", text).unwrap(), None, None, Faults::default(), 1).unwrap();
+    let plan = Request::new(parse("test", text).unwrap()).resolve_or(1).unwrap();
     let never = AtomicBool::new(false);
     let run = simulate(Source::Plan(&plan), Limits::default(), false, &mut NoObserver, &never).unwrap();
 

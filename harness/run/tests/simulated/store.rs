@@ -10,7 +10,7 @@ use rashomon_core::{
     BootError, BugInfo, Context, FoundIn, Node, NodeId, Protocol, Setup, System, SystemInfo, Ticket, Time,
     Validity, Value,
 };
-use rashomon_plan::{Faults, Plan, parse};
+use rashomon_plan::{Request, parse};
 use rashomon_results::RunVerdict;
 use rashomon_run::in_memory;
 use rashomon_verdict::check::Limits;
@@ -308,7 +308,7 @@ fn verdict(workload: &str, bugs: &str, seed: u64) -> RunVerdict {
             "nemesis":{{"kinds":["power-off"],"interval":"300ms"}}}}"#
     );
     let file = parse("test", &plan).unwrap();
-    let plan = Plan::assemble(file, None, None, Faults::default(), 0).unwrap();
+    let plan = Request::new(file).resolve_or(0).unwrap();
     in_memory(&plan, Limits::default(), &AtomicBool::new(false)).unwrap()
 }
 

@@ -3,8 +3,8 @@
 use std::time::Duration;
 
 use rashomon_core::{FaultKind, Seed, Validity};
-use rashomon_plan::draw::{draw_for, plan_of};
-use rashomon_plan::{Environment, Faults, Plan, PlanFile, parse};
+use rashomon_plan::draw::plan_of;
+use rashomon_plan::{Plan, PlanFile, Request, parse};
 use rashomon_results::{Ended, NoteKind, RunVerdict};
 
 use crate::sweep::check;
@@ -16,7 +16,7 @@ fn file(fields: &str) -> PlanFile {
 
 fn plan(fields: &str) -> Plan {
     crate::register_systems();
-    Plan::assemble(file(fields), None, None, Faults::default(), 1).unwrap()
+    Request::new(file(fields)).resolve_or(1).unwrap()
 }
 
 fn stored_run(plan: &Plan) -> (tempfile::TempDir, rashomon_run::FinishedRun) {
@@ -47,7 +47,7 @@ fn each_role_is_hit_alone_and_no_failover_is_awaited_where_there_is_none() {
     crate::register_systems();
     let text = r#"{"version": 1, "system": "gfs", "black-box": true, "rate": 30,
         "nemesis": {"kinds": ["kill", "pause"]}}"#;
-    let plan = Plan::assemble(parse("plan", text).unwrap(), None, None, Faults::default(), 1).unwrap();
+    let plan = Request::new(parse("plan", text).unwrap()).resolve_or(1).unwrap();
     let (_out, run) = stored_run(&plan);
     assert_eq!(run.verdict.valid, Validity::Valid, "{}", run.verdict.summary);
     let entries = run.folder.schedule().unwrap().unwrap().entries;
@@ -126,9 +126,9 @@ fn faults_of_a_minority_never_take_a_quorum_away() {
 fn each_run_of_a_search_has_the_named_faults_and_chooses_among_the_others() {
     crate::register_systems();
     let drawn = |list, seed| {
-        let faults = Faults { kinds: rashomon_plan::parse_kinds(list, &[]).ok(), ..Faults::default() };
-        let plan = |base| Plan::assemble(file(r#""nodes": 3"#), None, base, faults.clone(), seed).unwrap();
-        plan(Some(draw_for(&plan(None), Environment::Simulation, None)))
+        let request =
+            Request::new(file(r#""nodes": 3"#)).with_faults(rashomon_plan::parse_kinds(list, &[]).ok(), None);
+        request.in_mode(rashomon_plan::Mode::Sweep).resolve(seed).unwrap()
     };
     let runs_with = |list, kind| (0..30).filter(|seed| drawn(list, *seed).kinds().contains(&kind)).count();
     let power_off = FaultKind::PowerOff;
@@ -153,9 +153,7 @@ fn readers_reach_a_replaced_leader_while_its_writers_are_blocked() {
             r#""bugs": ["local-read"], "both-sides": {both_sides}, "concurrency": 5, "time-limit": "4s",
             "nemesis": {{"script": [{{"at": "2s", "do": {{"fault": "partition", "shape": "leader"}}}}]}}"#
         ));
-        (0..10)
-            .filter(|seed| check(&Plan { seed: Seed(*seed), ..plan.clone() }).valid == Validity::Invalid)
-            .count()
+        (0..10).filter(|seed| check(&plan.with_seed(Seed(*seed))).valid == Validity::Invalid).count()
     };
     let with = finds(true);
     let without = finds(false);
@@ -173,7 +171,7 @@ fn seeds_draw_every_supported_kind_and_nothing_from_the_plan_of_a_bug() {
     }
     for plan in plans {
         assert!(plan.options.is_empty() && plan.nemesis.adaptive().is_some());
-        let stored = Plan::assemble(plan.to_file(), None, None, Faults::default(), 0).unwrap();
-        assert_eq!((stored.nemesis, stored.time_limit), (plan.nemesis, plan.time_limit));
+        let stored = Request::new(plan.to_file()).resolve_or(0).unwrap();
+        assert_eq!((&stored.nemesis, stored.time_limit), (&plan.nemesis, plan.time_limit));
     }
 }

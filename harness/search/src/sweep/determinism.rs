@@ -106,7 +106,7 @@ pub(super) fn run_unless(
     budget: &TimeBudget,
     plan: &Plan,
 ) -> Option<Result<SimulatedRun, WorldError>> {
-    let deadline = budget.left_for_simulations().and_then(|time| Instant::now().checked_add(time));
+    let deadline = budget.left_before_report().and_then(|time| Instant::now().checked_add(time));
     let limits = Limits { deadline, ..Limits::default() };
     let is_cut_short = |run: &SimulatedRun| {
         run.verdict.ended == Ended::Interrupted || deadline.is_some_and(|deadline| Instant::now() >= deadline)

@@ -1,15 +1,15 @@
 //! The search of `rashomon explore`: one run after another, until a violation or the end of the budget.
 
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::Ordering;
 use std::sync::{Mutex, MutexGuard};
 use std::time::Duration;
 
 use rashomon_core::Cause;
 use rashomon_plan::Plan;
 use rashomon_results::{Ended, Note, NoteKind, RunVerdict, Status};
-use rashomon_run::{Experience, FinishedRun, RunError, SearchRun, TimeBudget, not_run};
+use rashomon_run::{Experience, FinishedRun, RunError, SearchRun, not_run};
 
-use super::{Capacity, Sweep, swept_case};
+use super::{Capacity, Series, Sweep, Turn, swept_case};
 
 /// How often a search asks whether the machine has room for another cluster.
 const POLL: Duration = Duration::from_millis(50);
@@ -36,40 +36,35 @@ pub struct SearchError {
 pub struct Exploration<'a> {
     /// Executes the runs.
     pub runner: &'a dyn PlanRunner,
-    /// The time for all runs.
-    pub budget: TimeBudget,
-    /// Maximum number of clusters at once.
-    pub jobs: usize,
+    /// The seeds of one system. The search sets `interrupted` when it has its result, to end its other runs.
+    pub series: Series<'a>,
     /// Estimates how many clusters the machine can run at once. `None` if that number is fixed.
     pub capacity: Option<Mutex<Capacity>>,
-    /// Whether the search goes on after a violation.
-    pub keep_going: bool,
     /// What the runs have learned so far.
     pub experience: Experience,
-    /// Interrupts the runs. The search sets it when it has its result.
-    pub interrupted: &'a AtomicBool,
 }
 
 impl Exploration<'_> {
-    /// Runs the first of the `plans`, and as many others as fit. `collect` gets each run that counts. An
-    /// invalid plan is reported only if a plan like `typical` would still fit.
+    /// Runs the first seed, and as many others as fit. `collect` gets each run that counts. An invalid
+    /// plan is reported only if a plan like `typical` would still fit.
     pub fn run(
         &self,
         typical: &Plan,
-        plans: impl Iterator<Item = Result<Plan, String>> + Send,
+        plan_of: impl Fn(Turn) -> Result<Plan, String> + Sync,
         mut collect: impl FnMut(Result<FinishedRun, RunError>) + Send,
     ) -> (Sweep, Option<SearchError>) {
-        let plans = plans.enumerate().map_while(|(count, plan)| {
-            if count > 0 && !self.await_turn(plan.as_ref().unwrap_or(typical)) {
+        let begin = |turn: Turn| {
+            let plan = plan_of(turn);
+            if turn.number > 0 && !self.await_turn(plan.as_ref().unwrap_or(typical)) {
                 return None;
             }
             Some(plan.map(|mut plan| (self.experience.begin(&mut plan), plan)))
-        });
-        let execute = |begun: Result<(SearchRun, Plan), String>| {
+        };
+        let execute = |_, begun: Result<(SearchRun, Plan), String>| {
             begun.map(|(link, plan)| (self.runner.run(&plan, &link), link, plan))
         };
         let mut error = None;
-        let sweep = Sweep::run(plans.fuse(), self.jobs, self.interrupted, execute, |sweep, run| match run {
+        let mut sweeps = self.series.run(begin, execute, |_, sweep, run| match run {
             Ok((outcome, link, plan)) => {
                 if let Some(outcome) = self.record(sweep, &plan, link, outcome, &mut error) {
                     collect(outcome);
@@ -80,11 +75,11 @@ impl Exploration<'_> {
                 self.stop(sweep);
             }
         });
-        (sweep, error)
+        (sweeps.remove(0), error)
     }
 
     fn is_interrupted(&self) -> bool {
-        self.interrupted.load(Ordering::Relaxed)
+        self.series.interrupted.load(Ordering::Relaxed)
     }
 
     fn capacity(&self) -> Option<MutexGuard<'_, Capacity>> {
@@ -95,7 +90,7 @@ impl Exploration<'_> {
     fn await_turn(&self, plan: &Plan) -> bool {
         loop {
             let running = self.experience.running();
-            let fits = self.experience.fits(plan, &self.budget);
+            let fits = self.experience.fits(plan, &self.series.budget);
             if self.is_interrupted() || !fits && running == 0 {
                 return false;
             }
@@ -120,7 +115,7 @@ impl Exploration<'_> {
     /// Ends the search, and interrupts its other runs.
     fn stop(&self, sweep: &mut Sweep) {
         sweep.is_over = true;
-        self.interrupted.store(true, Ordering::Relaxed);
+        self.series.interrupted.store(true, Ordering::Relaxed);
     }
 
     /// Adds a run to the sweep, and returns it unless it is left out. The next run may begin as soon as
@@ -152,13 +147,13 @@ impl Exploration<'_> {
             capacity.restrict(half);
         }
         let is_invalid = verdict.status == Status::Invalid;
-        if error.is_some() || is_invalid && !self.keep_going {
+        if error.is_some() || sweep.cases.last().is_some_and(|case| self.series.stop.is_reached_by(case)) {
             self.stop(sweep);
         }
         link.end(outcome.as_ref().ok());
         if let Ok(run) = &mut outcome {
-            let program = plan.system.kind.program();
-            if is_invalid && has_overlapped && program.is_some_and(|program| program.images().is_empty()) {
+            let shares_files = plan.system.kind.is_program() && plan.system.declared.images.is_empty();
+            if is_invalid && has_overlapped && shares_files {
                 let text = "several clusters ran at once; if they share files outside {dir}, use --jobs 1";
                 if let Err(error) = run.add_note(Note::new(NoteKind::Overlap, text.to_owned())) {
                     return Some(Err(error.into()));

@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 use std::sync::atomic::AtomicBool;
 
 use rashomon_core::Validity;
-use rashomon_plan::{Faults, Plan, schedule};
+use rashomon_plan::{Request, schedule};
 use rashomon_results::RunVerdict;
 use rashomon_run::progress::NoObserver;
 use rashomon_run::{Source, simulate};
@@ -28,7 +28,7 @@ fn verdict(path: &Path) -> RunVerdict {
         return run(Source::Schedule(&schedule::read(path, rashomon_plan::Machine::default()).unwrap()));
     }
     let (file, _) = rashomon_plan::read(path).unwrap();
-    run(Source::Plan(&Plan::assemble(file, None, None, Faults::default(), 1).unwrap()))
+    run(Source::Plan(&Request::new(file).resolve_or(1).unwrap()))
 }
 
 #[test]

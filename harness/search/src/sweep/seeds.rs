@@ -81,7 +81,7 @@ impl SeedRun {
         let begun = Instant::now();
         let result = determinism::run_unless(stop, budget, &plan)?;
         let info = RunInfo {
-            command: Some(settings.command.clone()),
+            command: Some(settings.command.to_string()),
             system_version: Some(settings.system_version.clone()),
             ..info(&plan).timed(begun.elapsed())
         };
@@ -186,9 +186,8 @@ pub struct SweepOutcome {
 }
 
 impl SeedResults {
-    /// Adds a seed to `sweep`. A failure ends the sweep, unless it `keeps_going`.
-    pub fn add(&mut self, sweep: &mut Sweep, seed: SeedRun, keeps_going: bool) {
-        sweep.is_over |= !keeps_going && seed.case.status > Status::Known && !seed.case.vacuous;
+    /// Adds a seed to `sweep`.
+    pub fn add(&mut self, sweep: &mut Sweep, seed: SeedRun) {
         sweep.cases.push(seed.case.clone());
         let skipped = seed.skipped_invariants();
         self.never_checked.get_or_insert_with(|| skipped.clone()).retain(|name| skipped.contains(name));
@@ -203,7 +202,7 @@ impl SeedResults {
         }
     }
 
-    /// Decides the verdict on `planned` seeds, and writes the folders of their violations.
+    /// Decides the verdict on all seeds, and writes the folders of their violations.
     ///
     /// If two runs of a seed differed, a valid sweep becomes unknown, unless `allows_nondeterminism` is set.
     pub fn conclude(
@@ -211,7 +210,6 @@ impl SeedResults {
         mut sweep: Sweep,
         info: RunInfo,
         shard: Shard,
-        planned: u64,
         allows_nondeterminism: bool,
         shrink: &Shrink<'_>,
     ) -> Result<SweepOutcome, RunError> {
@@ -219,7 +217,7 @@ impl SeedResults {
         if !allows_nondeterminism {
             sweep.errors.extend(difference.iter().map(|difference| difference.note().text));
         }
-        let mut suite = sweep.into_suite("sim", info, shard, planned);
+        let mut suite = sweep.into_suite("sim", info, shard);
         let violations: Vec<SeedRun> =
             suite.findings().iter().filter_map(|group| simplest.remove(&group.finding.symptom)).collect();
         let mut kept = Vec::new();

@@ -5,6 +5,7 @@ use std::ops::{Range, RangeInclusive};
 use std::path::PathBuf;
 use std::thread::{self, Thread};
 
+use rashomon_results::CommandLine;
 use rashomon_run::Settings;
 
 use super::TestError;
@@ -56,14 +57,13 @@ impl CurrentTest {
 
     /// The settings of a run, with the command that repeats its seed.
     pub(super) fn settings(&self, seed: u64) -> Settings {
-        let mut words = vec![format!("{SEED}={seed} cargo test")];
-        words.extend(env::var("CARGO_PKG_NAME").map(|package| format!("-p {package}")));
         // Long sweeps are often marked `#[ignore]`. Without `--include-ignored`, the command would run
         // nothing and pass.
-        words.extend(self.name.iter().map(|name| format!("-- --include-ignored --exact {name}")));
+        let filter = self.name.iter().flat_map(|name| ["--", "--include-ignored", "--exact", name]);
+        let cargo = CommandLine::default().with([&format!("{SEED}={seed}"), "cargo", "test"]);
         Settings {
             out: self.out.clone(),
-            command: words.join(" "),
+            command: cargo.with_each("-p", env::var("CARGO_PKG_NAME")).with(filter),
             system_version: env!("CARGO_PKG_VERSION").to_owned(),
             ..Settings::default()
         }

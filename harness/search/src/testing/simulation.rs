@@ -8,12 +8,11 @@ use std::sync::atomic::AtomicBool;
 use std::time::{Duration, Instant};
 
 use rashomon_core::{AnySystem, Validity, Value};
-use rashomon_plan::draw::draw_for;
 use rashomon_plan::registry::ExternalChecker;
-use rashomon_plan::{Environment, Faults, Plan, PlanFile, System};
+use rashomon_plan::{Mode, Plan, PlanFile, Request, System};
 use rashomon_results::Shard;
 use rashomon_run::progress::NoObserver;
-use rashomon_run::{FinishedRun, RunError, Settings, simulated};
+use rashomon_run::{FinishedRun, RunError, Settings, TimeBudget, simulated};
 use rashomon_workloads::WorkloadInfo;
 
 use super::environment::{self, CurrentTest};
@@ -21,7 +20,7 @@ use super::model::{ModelChecker, ModelClients, ModelWorkload};
 use super::validation::check_names;
 use super::{TestError, TestOutcome};
 use crate::shrink::sim::{Effort, Kept, NotShrunk, keep, shrink};
-use crate::sweep::{SeedResults, SeedRun, Sweep, SweepOutcome};
+use crate::sweep::{SeedResults, SeedRun, Seeds, Series, Stop, SweepOutcome, Turn};
 
 /// The name of a plan's text in errors.
 const PLAN: &str = "the plan";
@@ -218,55 +217,62 @@ impl Simulation {
         let begun = Instant::now();
         check_names(&self.system)?;
         let seeds = environment::seeds(&self.seeds)?;
-        let first = self.plan_of(*seeds.start())?;
-        let planned = seeds.end() - seeds.start() + 1;
+        let request = self.request()?;
+        let first = request.resolve(*seeds.start())?;
+        let series = Series {
+            systems: vec![Seeds::new(*seeds.start(), Some(seeds.end() - seeds.start() + 1))],
+            budget: TimeBudget::default(),
+            jobs: self.jobs,
+            stop: if self.keeps_going { Stop::Never } else { Stop::AtFailure },
+            interrupted: &AtomicBool::new(false),
+        };
         let (mut results, mut failure) = (SeedResults::default(), None);
-        let execute = |seed| self.run_seed(seed, seed == first.seed.0);
-        let sweep = Sweep::run(seeds, self.jobs, &AtomicBool::new(false), execute, |sweep, run| match run {
-            Ok(run) => results.add(sweep, run, self.keeps_going),
-            Err(error) => {
-                failure.get_or_insert(error);
-                sweep.is_over = true;
-            }
-        });
+        let mut sweeps = series.run(
+            Some,
+            |_, turn| self.run_seed(&request, turn),
+            |_, sweep, run| match run {
+                Ok(run) => results.add(sweep, run),
+                Err(error) => {
+                    failure.get_or_insert(error);
+                    sweep.is_over = true;
+                }
+            },
+        );
         if let Some(error) = failure {
             return Err(error);
         }
         let info = rashomon_run::info(&first).timed(begun.elapsed());
         let shrink = |plan: &Plan, settings: &Settings, run| self.shrink(plan, settings, run);
         let mut sweep =
-            results.conclude(sweep, info, Shard::WHOLE, planned, self.allows_nondeterminism, &shrink)?;
+            results.conclude(sweeps.remove(0), info, Shard::WHOLE, self.allows_nondeterminism, &shrink)?;
         if sweep.suite.valid == Validity::Unknown && sweep.difference.is_none() {
-            self.keep_unknown(&mut sweep)?;
+            self.keep_unknown(&request, &mut sweep)?;
         }
         Ok(TestOutcome::of_sweep(&sweep)?)
     }
 
-    fn plan_of(&self, seed: u64) -> Result<Plan, TestError> {
-        let file = match self.plan.as_deref() {
-            Some(text) => Some((rashomon_plan::parse(PLAN, text)?, PLAN, text)),
-            None => None,
-        };
+    fn request(&self) -> Result<Request, TestError> {
+        let mut request = Request::new(self.fields.clone());
+        if let Some(text) = &self.plan {
+            let file = rashomon_plan::parse(PLAN, text)?;
+            if file.black_box {
+                return Err(TestError::Usage("a test cannot use `black-box`".to_owned()));
+            }
+            request = request.with_file(file, PLAN, text);
+        }
         let kinds = self.faults.as_ref().map(|text| rashomon_plan::parse_kinds(text, &[])).transpose();
         let kinds = kinds.map_err(|error| TestError::Usage(error.to_string()))?;
-        let system = Arc::new(self.system.clone());
-        let assemble = |drawn| {
-            let fields = PlanFile { seed: Some(seed), ..self.fields.clone() };
-            let faults = Faults { kinds: kinds.clone(), ..Faults::default() };
-            Plan::assemble_with(Some(Arc::clone(&system)), fields, file.clone(), drawn, faults, seed)
-        };
-        let asked = assemble(None)?;
-        if asked.given.black_box {
-            return Err(TestError::Usage("a test cannot use `black-box`".to_owned()));
-        }
-        let time_limit = self.fields.time_limit.or_else(|| file.as_ref()?.0.time_limit);
-        Ok(assemble(Some(draw_for(&asked, Environment::Simulation, time_limit)))?)
+        Ok(request
+            .with_faults(kinds, None)
+            .with_system(Some(Arc::new(self.system.clone())))
+            .in_mode(Mode::Sweep))
     }
 
-    fn run_seed(&self, seed: u64, is_first: bool) -> Result<SeedRun, TestError> {
-        let plan = self.plan_of(seed).map_err(|error| TestError::Usage(format!("seed {seed}: {error}")))?;
-        let run = AssertUnwindSafe(|| SeedRun::new(plan, self.test.settings(seed), is_first));
-        catch_unwind(run).map_err(|_| TestError::Panic(self.test.settings(seed).command))
+    fn run_seed(&self, request: &Request, Turn { seed, number, .. }: Turn) -> Result<SeedRun, TestError> {
+        let wrong = |error| TestError::Usage(format!("seed {seed}: {}", TestError::from(error)));
+        let plan = request.resolve(seed).map_err(wrong)?;
+        let run = AssertUnwindSafe(|| SeedRun::new(plan, self.test.settings(seed), number == 0));
+        catch_unwind(run).map_err(|_| TestError::Panic(self.test.settings(seed).command.to_string()))
     }
 
     fn shrink(&self, plan: &Plan, settings: &Settings, original: FinishedRun) -> Result<Kept, RunError> {
@@ -280,12 +286,13 @@ impl Simulation {
     }
 
     /// Writes the report of one of the runs that have made the sweep unknown.
-    fn keep_unknown(&self, sweep: &mut SweepOutcome) -> Result<(), TestError> {
+    fn keep_unknown(&self, request: &Request, sweep: &mut SweepOutcome) -> Result<(), TestError> {
         let unknown = sweep.suite.cases.iter_mut().filter(|case| case.valid == Validity::Unknown);
         let Some(case) = unknown.min_by_key(|case| case.vacuous) else { return Ok(()) };
         let seed = case.info.seed.expect("each case is a seed");
         let never = AtomicBool::new(false);
-        let run = match simulated(&self.plan_of(seed)?, &self.test.settings(seed), &mut NoObserver, &never) {
+        let run = match simulated(&request.resolve(seed)?, &self.test.settings(seed), &mut NoObserver, &never)
+        {
             // A system that does not start has no report. Its test case already gives the reason and the
             // seed.
             Err(RunError::Start { .. }) => return Ok(()),

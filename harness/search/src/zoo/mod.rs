@@ -11,8 +11,8 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
 use rashomon_core::{Class, FoundIn, SystemInfo, Validity};
-use rashomon_plan::draw::{plan_in, plan_of};
-use rashomon_plan::{Environment, Faults, Plan, PlanError, PlanFile};
+use rashomon_plan::draw::plan_of;
+use rashomon_plan::{Environment, Mode, Plan, PlanError, PlanFile, Request};
 use rashomon_results::RunVerdict;
 use rashomon_run::progress::NoObserver;
 use rashomon_run::{LOCAL_MACHINE, Settings, live};
@@ -277,11 +277,11 @@ impl Subject {
 
     /// The plan of a seed against real processes.
     pub fn live_plan(&self, seed: u64) -> Result<Plan, PlanError> {
-        let flags = PlanFile { seed: Some(seed), ..self.flags() };
+        let request = Request::new(self.flags());
         if self.black_box {
-            plan_in(Environment::Processes, LOCAL_MACHINE, seed, &flags)
+            request.in_mode(Mode::Search).on(Environment::Processes, LOCAL_MACHINE).resolve(seed)
         } else {
-            Plan::assemble(flags, None, None, Faults::default(), seed)
+            request.resolve(seed)
         }
     }
 
@@ -482,7 +482,7 @@ mod tests {
             flawed.into_iter().filter(|subject| subject.variant == Variant::Flawed).collect();
         assert!(flawed.iter().any(|subject| subject.system.name == "redlock"));
         for subject in flawed {
-            let plan = Plan::assemble(subject.flags(), None, None, Faults::default(), 1).unwrap();
+            let plan = Request::new(subject.flags()).resolve_or(1).unwrap();
             assert_eq!(plan.system.name, subject.system.name);
         }
     }

@@ -11,7 +11,7 @@ use std::time::Duration;
 use rashomon_core::{SystemInfo, Validity};
 use rashomon_plan::schedule::{self, Schedule};
 use rashomon_plan::{Plan, registry};
-use rashomon_results::RunVerdict;
+use rashomon_results::{CommandLine, RunVerdict};
 use rashomon_run::progress::NoObserver;
 use rashomon_run::{Source, simulate};
 use rashomon_verdict::check::Limits;
@@ -88,9 +88,10 @@ fn verify(subject: &Subject, line: &str) -> Result<(), String> {
     let finding = schedule.shrunk.take().ok_or("the schedule names no finding")?.finding;
     let is_found = is_find(&verdict) && finding.among(&verdict.checkers).next().is_some();
     require(is_found && verdict.valid == Validity::Invalid, &finding.to_string(), &verdict)?;
-    if schedule.plan.bugs.pop().is_none() {
+    if schedule.plan.bugs.is_empty() {
         return Ok(());
     }
+    schedule.plan = schedule.plan.changed(|plan| plan.bugs.clear()).unwrap();
     let verdict = repeat(&schedule);
     require(verdict.valid != Validity::Invalid, "no violation without the bug", &verdict)
 }
@@ -109,7 +110,7 @@ fn search(subject: &Subject) -> String {
         }
         // This run is valid, so it cannot be shrunk. To keep it small, try short time limits first.
         let time_limit = plan.time_limit.min(Duration::from_secs(1 + seed / 8));
-        Some(Schedule::generated(Plan { time_limit, scenarios: Vec::new(), ..plan }))
+        Some(Schedule::generated(plan.with_scenarios(&[]).changed(|plan| plan.time_limit = time_limit).ok()?))
     };
     let lines = (0..MAX_SEEDS).filter_map(candidate);
     let mut lines = lines.map(|schedule| schedule.to_text().lines().map(str::trim).collect::<String>());
@@ -119,5 +120,5 @@ fn search(subject: &Subject) -> String {
 
 fn shrunk(plan: &Plan) -> Option<Schedule> {
     let effort = Effort { jobs: 1, attempts: MAX_ATTEMPTS, time: None };
-    shrink(plan, "", &effort, &AtomicBool::new(false), &|_| {}).ok()
+    shrink(plan, &CommandLine::default(), &effort, &AtomicBool::new(false), &|_| {}).ok()
 }

@@ -1,6 +1,7 @@
 //! The verdict on any scenario agrees with the oracle.
 
 use std::cell::Cell;
+use std::time::Duration;
 
 use proptest::prelude::*;
 use proptest::sample::select;
@@ -118,9 +119,10 @@ fn is_cut_short_by_budget(scenario: &Scenario, outcome: &Outcome) -> bool {
     let is_cut_short = |run: &FinishedRun| {
         let mut incidents = run.facts.record.incidents.iter();
         incidents.any(|(_, incident)| matches!(incident, Incident::NoTimeForFaults { .. }))
-            || run.verdict.ended == Ended::Budget && outcome.plan.given.time_limit.is_some()
+            || run.verdict.ended == Ended::Budget && outcome.plan.clocks.is_time_limit_set
     };
-    let time_limit = outcome.plan.given.time_limit.unwrap_or_default();
+    let time_limit =
+        if outcome.plan.clocks.is_time_limit_set { outcome.plan.time_limit } else { Duration::ZERO };
     outcome.status == Status::Unknown
         && outcome.runs.iter().all(is_cut_short)
         && scenario.budget.is_some_and(|budget| budget < time_limit.max(outcome.elapsed * 2))

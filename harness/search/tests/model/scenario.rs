@@ -6,13 +6,13 @@ use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use rashomon_core::{DiskKind, FabricKind, Time};
-use rashomon_plan::{Environment, Faults, Plan, PlanFile};
+use rashomon_plan::{Environment, Plan, PlanFile, Request};
 use rashomon_results::{RunInfo, Shard, Status};
 use rashomon_run::progress::{Event, Observer};
 use rashomon_run::{
     Experience, FinishedRun, Host, LOCAL_MACHINE, RunError, SearchRun, Settings, TimeBudget, VirtualHost,
 };
-use rashomon_search::sweep::{Exploration, PlanRunner};
+use rashomon_search::sweep::{Exploration, PlanRunner, Seeds, Series, Stop, Turn};
 
 use crate::cluster::interceptor::Interceptor;
 use crate::disturbance::Disturbance;
@@ -69,18 +69,20 @@ impl Scenario {
         let (status, summary) = if budget.is_some() {
             let search = Exploration {
                 runner: &runner,
-                budget: runner.settings.budget.clone(),
-                jobs: 1,
+                series: Series {
+                    systems: vec![Seeds::new(plan.seed.0, None)],
+                    budget: runner.settings.budget.clone(),
+                    jobs: 1,
+                    stop: if self.keep_going { Stop::Never } else { Stop::AtViolation },
+                    interrupted: &model.machine.interrupted,
+                },
                 capacity: None,
-                keep_going: self.keep_going,
                 experience: Experience::default(),
-                interrupted: &model.machine.interrupted,
             };
-            let plans =
-                (plan.seed.0..).map(|seed| Ok(Plan { seed: rashomon_core::Seed(seed), ..plan.clone() }));
+            let plans = |turn: Turn| Ok(plan.with_seed(rashomon_core::Seed(turn.seed)));
             let (mut sweep, error) = search.run(&plan, plans, |run| runs.extend(run));
             sweep.errors.extend(error.map(|error| error.text));
-            let suite = sweep.into_suite("explore", RunInfo::default(), Shard::WHOLE, 1);
+            let suite = sweep.into_suite("explore", RunInfo::default(), Shard::WHOLE);
             (suite.status, suite.summary)
         } else {
             match runner.test(&plan, None) {
@@ -126,9 +128,7 @@ impl Scenario {
             disk: Some(DiskKind::default()),
             ..file
         };
-        let faults =
-            Faults { environment: Environment::VirtualHost, machine: LOCAL_MACHINE, ..Faults::default() };
-        Plan::assemble(flags, None, None, faults, 1).unwrap()
+        Request::new(flags).on(Environment::VirtualHost, LOCAL_MACHINE).resolve_or(1).unwrap()
     }
 }
 

@@ -100,6 +100,11 @@ impl Pattern {
         })
     }
 
+    /// The names of its groups.
+    pub fn groups(&self) -> impl Iterator<Item = &str> {
+        self.example.capture_names().flatten()
+    }
+
     pub(crate) fn expand(&self, value: impl Fn(&str) -> String) -> Regex {
         let text = self.template.expand(|name| format!("(?:{})", regex_lite::escape(&value(name))));
         Regex::new(&text).unwrap_or_else(|_| self.example.clone())

@@ -27,7 +27,7 @@ use std::time::Duration;
 use rashomon_core::{Cause, History, NodeId, NodeNames, Problem, Roles, Time, Validity, Verdict};
 use rashomon_plan::KnownEntry;
 use rashomon_results::measurement::Recovery;
-use rashomon_results::{EntryInfo, Note, NoteKind, RunFinding, RunVerdict, Status, headline};
+use rashomon_results::{CommandLine, EntryInfo, Note, NoteKind, RunFinding, RunVerdict, Status, headline};
 use regex_lite::Regex;
 
 use super::control::of_other_run;
@@ -138,7 +138,7 @@ impl Triage<'_> {
         all.sort_by_cached_key(|found| self.rank(found));
         let Some(first) = all.first() else { return verdict };
         verdict.findings = self.findings(&all);
-        verdict.notes.splice(..0, next_step(first, verdict.info.command.as_deref()));
+        verdict.notes.splice(..0, next_step(first, verdict.info.command_line()));
         verdict.checkers.sort_by_key(|row| row.checker != first.checker);
         for row in &mut verdict.checkers {
             keep_earliest(row, &all);
@@ -224,19 +224,17 @@ impl Triage<'_> {
 
 /// After a stale read without a fault, suggests the same `command` with the workload that allows lag. Faults
 /// have not been tested yet, and an entry for stale reads would hide some of what they do.
-fn next_step(first: &Occurrence, command: Option<&str>) -> Option<Note> {
+fn next_step(first: &Occurrence, command: Option<CommandLine>) -> Option<Note> {
     let is_lag = first.checker == remainder::REGISTER
         && signature::OLD_VALUE.contains(&first.anomaly.name.as_str())
         && first.blame.suspects.is_empty()
         && first.entry.is_none();
-    let words: Vec<&str> = command.filter(|_| is_lag)?.split(' ').collect();
-    let is_replaced = |at: usize| words[at.saturating_sub(1)..=at].contains(&"--workload");
-    let kept: Vec<&str> = (0..words.len()).filter(|at| !is_replaced(*at)).map(|at| words[at]).collect();
+    let command = command.filter(|_| is_lag)?.with_workload("write-once");
     Some(Note {
         kind: NoteKind::Advice,
         text: "if a node may answer reads from a copy that lags, test instead that no write is lost"
             .to_owned(),
-        excerpt: vec![kept.join(" ") + " --workload write-once"],
+        excerpt: vec![command.to_string()],
     })
 }
 

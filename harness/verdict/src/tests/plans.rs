@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use rashomon_core::{AnySystem, BootError, Invariant, Node, Protocol, Scenario, Setup, SystemInfo};
 use rashomon_plan::{
-    AdaptiveOptions, Faults, Measure, Nemesis, Pacing, Plan, PlanFile, Random, System, SystemKind,
+    AdaptiveOptions, Measure, Nemesis, Pacing, Plan, PlanFile, Random, Request, System, SystemKind,
 };
 
 use super::*;
@@ -15,11 +15,16 @@ const SYSTEM: SystemInfo = SystemInfo { name: "kv", workloads: &["register"], ..
 fn plan(info: &SystemInfo) -> Plan {
     let system = Some(Arc::new(System::new(SystemKind::Maelstrom, info)));
     let flags = PlanFile { system: Some(info.name.to_owned()), ..PlanFile::default() };
-    Plan::assemble_with(system, flags, None, None, Faults::default(), 1).unwrap()
+    Request::new(flags).with_system(system).resolve_or(1).unwrap()
 }
 
 fn with_faults(random: Random) -> Plan {
-    Plan { nemesis: Nemesis::Random(random), scenarios: Vec::new(), ..plan(&SYSTEM) }
+    plan(&SYSTEM)
+        .changed(|new| {
+            new.nemesis = Nemesis::Random(random);
+            new.scenarios = Vec::new();
+        })
+        .unwrap()
 }
 
 fn rules(plan: &Plan) -> Rules {
@@ -44,15 +49,20 @@ fn a_process_may_restart_in_a_scenario_or_under_a_fault_that_can_end_it() {
     {
         assert_eq!(rules(&plan(kind)).may_restart, may_restart, "{kind}");
     }
-    assert!(rules(&Plan { scenarios: vec![Scenario::Failover], ..plan(FaultKind::Pause) }).may_restart);
+    assert!(
+        rules(&plan(FaultKind::Pause).changed(|new| new.scenarios = vec![Scenario::Failover]).unwrap())
+            .may_restart
+    );
 }
 
 #[test]
 fn clients_should_stop_at_a_time_limit_that_the_user_has_set_unless_the_run_is_measured() {
     for (is_set, is_measured, has_limit) in [(true, false, true), (false, false, false), (true, true, false)]
     {
-        let mut plan = Plan { measure: is_measured.then(Measure::default), ..plan(&SYSTEM) };
-        plan.clocks.is_time_limit_set = is_set;
+        let measure = is_measured.then(Measure::default);
+        let plan = plan(&SYSTEM)
+            .changed(|new| (new.measure, new.clocks.is_time_limit_set) = (measure, is_set))
+            .unwrap();
         assert_eq!(rules(&plan).time_limit.is_some(), has_limit);
     }
 }
@@ -113,5 +123,9 @@ impl rashomon_core::System for Idle {
 fn the_invariants_that_a_run_does_not_check_are_skipped() {
     let system = Arc::new(System::new(SystemKind::Reference(AnySystem::of::<Idle>()), &SYSTEM));
     let checked = &system.invariants()[..1];
-    assert_eq!(Rules::of(&Plan { system, ..plan(&SYSTEM) }, &[], checked).skipped_invariants, ["timely"]);
+    assert_eq!(
+        Rules::of(&plan(&SYSTEM).changed(|new| new.system = system).unwrap(), &[], checked)
+            .skipped_invariants,
+        ["timely"]
+    );
 }

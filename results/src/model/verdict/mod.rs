@@ -18,7 +18,7 @@ use crate::model::measurement::{Measurement, Recovery};
 use crate::model::services::ServiceTable;
 use crate::model::trials::{TrialResult, TrialStatus};
 use crate::text::describe;
-use crate::{EntryInfo, ErrorCount, PointCoverage, RunFinding, Status, UntestedFault};
+use crate::{CommandLine, EntryInfo, ErrorCount, PointCoverage, RunFinding, Status, UntestedFault};
 pub use coverage::Coverage;
 pub use mixes::{MixSpan, Overlap};
 pub use notes::{Note, NoteKind};
@@ -191,6 +191,11 @@ pub struct RunInfo {
 }
 
 impl RunInfo {
+    /// The words of [`RunInfo::command`].
+    pub fn command_line(&self) -> Option<CommandLine> {
+        CommandLine::parse(self.command.as_deref()?)
+    }
+
     /// The command that is most likely to give the same result.
     pub fn again(&self) -> Option<&str> {
         self.retry.as_deref().or(self.command.as_deref())

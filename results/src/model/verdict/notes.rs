@@ -2,7 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
-use crate::{RunInfo, Status};
+use crate::{CommandLine, RunInfo, Status};
 
 /// The number of seeds within which the zoo finds every seeded bug.
 const ZOO_SEEDS: u32 = 2000;
@@ -43,16 +43,15 @@ impl RunInfo {
             (_, bugs) => format!("the seeded bugs {} did not show", bugs.join(", ")),
         };
         // A test in Rust has no such command line.
-        let program = self.command.as_ref().and_then(|command| command.split(' ').next());
-        let Some(program) = program.filter(|word| !word.contains('=') && !["", "cargo"].contains(word))
-        else {
+        let command = self.command_line();
+        let Some(program) = command.as_ref().and_then(CommandLine::program) else {
             return Some(Note::new(NoteKind::Expectation, missed));
         };
-        let bugs: String = self.bugs.iter().flat_map(|bug| [" --bug ", bug]).collect();
+        let search = CommandLine::new(program, "sim").with([system]).with_each("--bug", &self.bugs);
         Some(Note {
             kind: NoteKind::Expectation,
             text: format!("{missed}; a search in simulation finds a run that fails"),
-            excerpt: vec![format!("{program} sim {system}{bugs} --seeds {ZOO_SEEDS}")],
+            excerpt: vec![search.with_flag("--seeds", ZOO_SEEDS).to_string()],
         })
     }
 }

@@ -16,6 +16,7 @@ use rashomon_checkers::isolation::Level;
 use rashomon_checkers::{
     Budget, Question, StreamedVerdict, assumptions, excerpt, isolation, out_of_memory, suggest_initial,
 };
+use rashomon_core::shell::quoted;
 use rashomon_core::{Cause, History, Origin, Time, Validity, Verdict};
 use rashomon_live::command::Task;
 use rashomon_results::{RunFolder, RunInfo, RunVerdict, Totals};
@@ -25,7 +26,7 @@ use rashomon_verdict::{Threads, judge_history};
 use self::flags::{CheckArguments, EventOrder, Nil};
 use crate::exit::{CommandError, Exit, fail};
 use crate::input::history::{self, Content, InputFailure, Source, Streaming};
-use crate::input::plan::{program, quoted};
+use crate::input::plan::program;
 use crate::input::stores;
 use crate::output::{destination, ending, progress};
 use output::Output;

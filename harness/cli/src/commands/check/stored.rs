@@ -6,7 +6,6 @@ use std::time::{Duration, Instant};
 
 use rashomon_checkers::formats::Format;
 use rashomon_live::links::Links;
-use rashomon_plan::ExternalProgram;
 use rashomon_plan::System;
 use rashomon_plan::registry::is_program;
 use rashomon_results::{Ended, RunFolder, Status};
@@ -33,10 +32,9 @@ pub(super) fn check(path: &Path, arguments: &CheckArguments) -> Result<Checked, 
     let commands = |folder: &RunFolder, workload: &str| -> Option<Box<dyn Commands>> {
         Some(Box::new(CustomTest::new(program?, workload, folder.path(), &links.paths, executable)?))
     };
-    let known = program.map(ExternalProgram::known_entries);
     let options = Options {
         limits: Limits { time: arguments.budget, bytes: arguments.budget_memory, ..Limits::default() },
-        known: known.as_deref(),
+        known: program.and(system.as_ref()).map(|system| &system.declared.known[..]),
         isolation: arguments.isolation,
         commands: arguments.run_commands.then_some(&commands),
     };

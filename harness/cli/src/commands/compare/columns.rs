@@ -6,12 +6,12 @@ use std::str::FromStr;
 use std::time::Duration;
 
 use rashomon_core::{DiskKind, Map, Value};
-use rashomon_plan::{Environment, PlanError};
+use rashomon_plan::{Environment, Mode, PlanError, Request};
 
 use super::flags::CompareArguments;
 use super::wrong;
 use crate::input::flags::PlanArguments;
-use crate::input::plan::PlanRequest;
+use crate::input::plan;
 
 /// A system, and what the command line asks of it.
 pub(super) struct Column {
@@ -109,11 +109,11 @@ impl Column {
     }
 
     /// Reads the flags of this column, after a change. Its plans may go beyond the promises of the system.
-    pub(super) fn request(&self, change: impl FnOnce(&mut PlanArguments)) -> Result<PlanRequest, PlanError> {
+    pub(super) fn request(&self, change: impl FnOnce(&mut PlanArguments)) -> Result<Request, PlanError> {
         let mut flags = self.flags.clone();
         flags.fields.measure.get_or_insert_default().experiment = true;
         change(&mut flags);
-        PlanRequest::read(&flags, None, self.environment)
+        plan::read(&flags, None, self.environment, Mode::Test)
     }
 }
 

@@ -8,9 +8,9 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use rashomon_core::generator::MixOption;
 use rashomon_core::{FabricKind, Map, NodeId, Roles, RuledOut, Serves, Value};
-use rashomon_plan::{Plan, PlanError};
+use rashomon_plan::{Plan, PlanError, Values};
 use rashomon_results::comparison::{Condition, Size};
-use rashomon_results::{counted, untested};
+use rashomon_results::{CommandLine, counted, untested};
 use serde_json::json;
 
 use super::columns::{Column, is_for_one_system};
@@ -41,8 +41,9 @@ const OWN_FIELDS: [&str; 10] = [
 /// The planned runs of a comparison, which are repeated for each seed. There is at least one run.
 pub(super) struct Design {
     pub(super) runs: Vec<Planned>,
-    /// A description of the settings that all runs share.
-    pub(super) setup: String,
+    /// The settings that all runs share, and the remarks after them.
+    facts: Vec<String>,
+    remarks: String,
 }
 
 /// One planned run of a comparison. Its plan has the first seed.
@@ -50,7 +51,7 @@ pub(super) struct Planned {
     pub(super) condition: Condition,
     pub(super) plan: Plan,
     /// The command that repeats this run alone, without the seed.
-    pub(super) command: String,
+    pub(super) command: CommandLine,
     facts: Vec<String>,
 }
 
@@ -73,20 +74,26 @@ impl Design {
         };
         facts.extend(arguments.plan.set.iter().filter(is_shown).cloned());
         facts.extend(arguments.plan.fields.bugs.iter().map(|bug| format!("bug {bug} in all columns")));
-        facts.push(counted(arguments.seeds, "seed", "seeds"));
-        let mut setup = format!("Setup: {}.", facts.join(", "));
         let mut impossible: Vec<_> = usual.iter().flat_map(|plan| plan.impossible_faults.clone()).collect();
         impossible.retain(|fault| arguments.plan.nemesis.is_some() || DEFAULT_KINDS.contains(&fault.kind));
         impossible.sort_unstable();
         impossible.dedup();
-        setup.extend(untested::listed(&impossible).iter().map(|(_, text)| format!(" Not possible: {text}.")));
+        let mut remarks = String::new();
+        remarks
+            .extend(untested::listed(&impossible).iter().map(|(_, text)| format!(" Not possible: {text}.")));
         if arguments.sim
             && (arguments.varies("rate") || arguments.varies("concurrency") || runs[0].plan.rate == 0)
         {
-            setup +=
+            remarks +=
                 " The simulation has no cost of CPU, so it cannot show at which load a system saturates.";
         }
-        Ok(Design { runs, setup })
+        Ok(Design { runs, facts, remarks })
+    }
+
+    /// Describes what all runs share, if each had so many `seeds`.
+    pub(super) fn setup(&self, seeds: &str) -> String {
+        let facts: Vec<&str> = self.facts.iter().map(String::as_str).chain([seeds]).collect();
+        format!("Setup: {}.{}", facts.join(", "), self.remarks)
     }
 }
 
@@ -102,7 +109,7 @@ fn plans(columns: &[Column], has_faults: bool) -> Result<Vec<Plan>, PlanError> {
                 flags.nemesis = Some("none".to_owned());
             }
         })?;
-        request.plan(None, first.seed().unwrap_or(0))
+        request.resolve(first.seed().unwrap_or(0))
     };
     columns.iter().map(plan).collect()
 }
@@ -193,15 +200,15 @@ impl Planned {
             measure.steady = treatment.steady;
             measure.sides = usual.measure.and_then(|measure| measure.sides).or(Some(true));
         };
-        let mut plan = column.request(complete)?.under(treatment.nemesis.clone()).plan(None, usual.seed.0)?;
+        let mut plan = column.request(complete)?.under(treatment.nemesis.clone()).resolve(usual.seed.0)?;
         let settings = settings(arguments, column, &plan);
         if let Some(bug) = &column.bug {
             let request = column.request(|flags| {
                 complete(flags);
                 flags.fields.bugs.push(bug.clone());
             })?;
-            let with_bug = request.under(treatment.nemesis.clone()).plan(None, usual.seed.0)?;
-            add_bugs(&mut plan, with_bug);
+            let with_bug = request.under(treatment.nemesis.clone()).resolve(usual.seed.0)?;
+            plan = plan.changed(|plan| add_bugs(plan, &with_bug))?;
         }
 
         let mut flags = column.flags.clone();
@@ -209,10 +216,10 @@ impl Planned {
         // The default leaves time for a recovery, also if this run needs none.
         flags.fields.time_limit = flags.fields.time_limit.filter(|_| !plan.leaves_nodes_down());
         flags.fields.fabric = (!arguments.sim).then_some(plan.fabric);
-        let mut command = vec![plan::command_as_given("compare", &plan, &flags)];
-        command.extend_from_slice(&treatment.flags);
-        command.extend(column.bug.as_ref().map(|bug| format!("--vary bug={bug}")));
-        command.extend(arguments.sim.then(|| "--sim".to_owned()));
+        let command = plan::command_as_given("compare", &plan, &flags)
+            .followed_by(&treatment.flags)
+            .with_each("--vary", column.bug.as_ref().map(|bug| format!("bug={bug}")))
+            .with_switch("--sim", arguments.sim);
 
         let mut facts = vec![
             format!("workload {}", plan.workload),
@@ -238,7 +245,7 @@ impl Planned {
             size: size(column, &plan),
             has_fixed_target: treatment.has_fixed_target,
         };
-        Ok(Planned { condition, command: command.join(" "), plan, facts })
+        Ok(Planned { condition, command, plan, facts })
     }
 }
 
@@ -254,12 +261,12 @@ fn size(column: &Column, plan: &Plan) -> Size {
 }
 
 /// Enables the bugs of `other`, and takes nothing else from that plan.
-fn add_bugs(plan: &mut Plan, other: Plan) {
+fn add_bugs(plan: &mut Values, other: &Plan) {
     // The stored plan must name the options that the plan of a bug would otherwise supply.
     for option in plan.system.options.iter().filter(|option| other.options.contains_key(option.name)) {
         plan.options.entry(option.name).or_insert(option.value(option.default));
     }
-    plan.bugs = other.bugs;
+    plan.bugs.clone_from(&other.bugs);
 }
 
 /// The fields and options of a plan that should be the same in all columns, by their names.

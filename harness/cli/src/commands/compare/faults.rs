@@ -3,7 +3,8 @@
 use std::time::Duration;
 
 use rashomon_core::{Fault, FaultKind, Map, Value};
-use rashomon_plan::{Nemesis, Plan, PlanError, Random, Script, ScriptStep};
+use rashomon_plan::{Nemesis, Plan, PlanError, Random, Request, Script, ScriptStep};
+use rashomon_results::CommandLine;
 use rashomon_run::interpreter::STEADY_MARGIN;
 use serde_json::json;
 
@@ -11,7 +12,6 @@ use super::columns::Column;
 use super::flags::CompareArguments;
 use super::targets::{Aim, aims};
 use super::wrong;
-use crate::input::plan::{PlanRequest, quoted};
 
 pub(super) const DEFAULT_KINDS: [FaultKind; 3] = [FaultKind::Kill, FaultKind::Partition, FaultKind::Pause];
 const STEADY_TIME: Duration = Duration::from_secs(2);
@@ -30,7 +30,7 @@ pub(super) struct Treatment {
     /// The value of `--nemesis` in a command that repeats only the runs with these faults.
     pub(super) kinds: Option<String>,
     /// The other flags of that command.
-    pub(super) flags: Vec<String>,
+    pub(super) flags: CommandLine,
 }
 
 /// Lists the fault configurations under which the columns are compared, each with a treatment for every
@@ -105,11 +105,11 @@ fn one_fault(
     let fault = Some(fault(kind, aim, &column.parameters)?);
     let step =
         ScriptStep { at: Some(at), fault, lasts: (!stays_down).then_some(lasts), ..ScriptStep::default() };
-    let mut flags = vec![format!("--steady-time {} --fault-time {}", time(steady), time(lasts))];
-    flags.extend(aim.map(|aim| format!("--target {}", quoted(&aim.name))));
-    for (field, value) in &column.parameters {
-        flags.push(format!("--vary {}", quoted(&format!("fault.{field}={value}"))));
-    }
+    let flags = CommandLine::default()
+        .with_flag("--steady-time", time(steady))
+        .with_flag("--fault-time", time(lasts))
+        .with_each("--target", aim.map(|aim| &aim.name))
+        .with_each("--vary", column.parameters.iter().map(|(field, value)| format!("fault.{field}={value}")));
     Ok(Treatment {
         name: name.to_owned(),
         nemesis: Nemesis::Script(Script { steps: vec![step] }),
@@ -132,7 +132,7 @@ fn forgets_its_data(plan: &Plan) -> bool {
 fn whole_run(
     arguments: &CompareArguments,
     column: &Column,
-    request: &PlanRequest,
+    request: &Request,
     plans: &[Plan],
 ) -> Result<Treatment, PlanError> {
     // Any choice would do that does not depend on the order of the columns.
@@ -164,7 +164,7 @@ fn whole_run(
         fault_time: None,
         time_limit,
         kinds,
-        flags: Vec::new(),
+        flags: CommandLine::default(),
     })
 }
 

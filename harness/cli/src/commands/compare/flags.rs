@@ -4,10 +4,12 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use clap::Args;
-use rashomon_plan::Environment;
+use rashomon_plan::{Environment, PlanError};
 
 use crate::input::flags::PlanArguments;
 use crate::output::flags::FileArguments;
+
+const MAX_SEEDS: u64 = 100_000;
 
 /// Compare outages, consistency and speed of systems under the same load and faults.
 ///
@@ -21,6 +23,7 @@ use crate::output::flags::FileArguments;
 #[command(after_help = "\
 Examples:
   rashomon compare raft paxos zab --sim --seeds 20
+  rashomon compare raft paxos --budget 10m
   rashomon compare raft dynamo --sim --nemesis partition --rate 100
   rashomon compare raft etcd --nodes 3 --nemesis kill --target leader,follower --seeds 5
   rashomon compare raft --sim --nemesis loss --vary fault.percent=10,30,50 --seeds 20
@@ -54,9 +57,15 @@ pub(crate) struct CompareArguments {
     #[arg(long, conflicts_with = "fabric")]
     pub(crate) sim: bool,
     /// Repeat every run with this many seeds, starting at --seed or 0. At least five are needed to tell a
-    /// difference from noise.
-    #[arg(long, value_name = "N", default_value_t = 1, value_parser = clap::value_parser!(u64).range(1..=100_000))]
-    pub(crate) seeds: u64,
+    /// difference from noise [default: as many as fit into --budget, or else 1].
+    #[arg(long, value_name = "N", value_parser = clap::value_parser!(u64).range(1..=MAX_SEEDS))]
+    pub(crate) seeds: Option<u64>,
+    /// Repeat every run with one seed after another for this long.
+    ///
+    /// No run is cut short, and all columns get the same seeds. So a seed begins only if it is likely to fit,
+    /// and the first one always ends.
+    #[arg(long, value_name = "TIME", value_parser = rashomon_plan::parse_time)]
+    pub(crate) budget: Option<Duration>,
     /// The folder in which the comparison gets its folder.
     #[arg(long, value_name = "DIR", default_value = "runs")]
     pub(crate) out: PathBuf,
@@ -80,6 +89,20 @@ impl CompareArguments {
     /// The systems, as the command line names them.
     pub(super) fn systems(&self) -> Vec<&String> {
         self.plan.fields.system.iter().chain(&self.others).collect()
+    }
+
+    /// The most seeds that each run gets.
+    pub(super) fn seed_count(&self) -> u64 {
+        self.seeds.unwrap_or(if self.budget.is_some() { MAX_SEEDS } else { 1 })
+    }
+
+    /// Blames `--vary` for an error in a flag whose value it has given.
+    pub(super) fn locate(&self, error: PlanError) -> PlanError {
+        let name = error.origin.strip_prefix("--set ").or_else(|| error.origin.strip_prefix("--"));
+        match name.filter(|name| self.varies(name)) {
+            Some(name) => PlanError { origin: format!("--vary {name}"), ..error },
+            None => error,
+        }
     }
 
     /// Whether `--vary` has a list of this name.

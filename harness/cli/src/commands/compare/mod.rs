@@ -5,30 +5,34 @@ mod columns;
 mod design;
 mod faults;
 mod options;
+mod rounds;
 mod targets;
 
-use std::ops::ControlFlow;
+use std::sync::atomic::{AtomicBool, Ordering};
 
 use rashomon_checkers::registry::find;
 use rashomon_core::{Seed, Validity, Verdict};
 use rashomon_plan::{Plan, PlanError};
 use rashomon_results::comparison::{Baseline, Comparison, MeasuredRun};
 use rashomon_results::measurement::Metric;
-use rashomon_results::{RunFolder, RunVerdict, Status};
-use rashomon_run::RunError;
+use rashomon_results::{CommandLine, RunFolder, RunVerdict, Status, counted};
 use rashomon_run::progress::Observer;
+use rashomon_run::{RunError, TimeBudget};
+use rashomon_search::sweep::{Seeds, Stop, Turn};
 
 use self::flags::CompareArguments;
 use crate::driver::Driver;
 use crate::exit::{CommandError, Exit, fail};
-use crate::input::plan;
+use crate::input::{plan, words};
 use crate::output::destination::wrong_folder;
 use crate::output::{ending, progress, terminal};
 use design::{Design, Planned};
+use rounds::Rounds;
 
 pub(crate) fn run(arguments: &CompareArguments) -> Result<Exit, CommandError> {
     RunFolder::check_latest(&arguments.out).map_err(|error| wrong_folder(&error))?;
-    let design = Design::new(arguments)?;
+    let budget = arguments.budget.map_or_default(TimeBudget::start);
+    let design = Design::new(arguments).map_err(|error| arguments.locate(error))?;
     let varied: Vec<String> =
         columns::distinct_lists(arguments).into_iter().map(|(names, _)| names).collect();
     let varied = (!varied.is_empty()).then(|| varied.join("/"));
@@ -43,19 +47,32 @@ pub(crate) fn run(arguments: &CompareArguments) -> Result<Exit, CommandError> {
     driver.shared.full_length = true;
     // A trace costs some systems more than others. In virtual time, it changes no figure.
     driver.shared.no_trace = !arguments.sim;
-    let words = crate::input::words::shown().map(|word| plan::quoted(&word));
     let mut comparison = Comparison {
         version: rashomon_core::format::VERSION,
-        command: [plan::program()].into_iter().chain(words).collect::<Vec<_>>().join(" "),
-        setup: design.setup,
+        command: CommandLine::default().with([plan::program()]).with(words::shown()).to_string(),
+        setup: String::new(),
         simulated: arguments.sim,
         varied,
-        planned: arguments.seeds * design.runs.len() as u64,
+        planned: 0,
         runs: Vec::new(),
         baseline,
     };
-    let exit = execute_all(&design.runs, arguments, &mut comparison, &driver)
-        .max(Status::from(comparison.valid()).into());
+    let (exit, begun) = execute_all(&design.runs, arguments, &budget, &mut comparison, &driver);
+    // Only the budget may leave out seeds. After an interruption, at least the next one is missing.
+    let seeds = match arguments.budget {
+        None => arguments.seed_count(),
+        Some(_) => begun.max(
+            comparison.runs.len() as u64 / design.runs.len() as u64 + u64::from(driver.is_interrupted()),
+        ),
+    };
+    comparison.planned = seeds * design.runs.len() as u64;
+    let fewer = arguments.seeds.filter(|asked| seeds < *asked);
+    let fewer = fewer.map_or_default(|asked| format!(" (the --budget had no time for {asked})"));
+    comparison.setup = design.setup(&(counted(seeds, "seed", "seeds") + &fewer));
+    let exit = exit.max(Status::from(comparison.valid()).into());
+    if let Some(seconds) = budget.seconds_over() {
+        errln!("note: {seconds} s over the --budget, to finish all runs of a seed");
+    }
     if driver.is_interrupted() {
         errln!("interrupted after {} of {} runs", comparison.runs.len(), comparison.planned);
     }
@@ -82,25 +99,37 @@ fn show(comparison: &Comparison, arguments: &CompareArguments, driver: &Driver) 
 }
 
 /// Executes all runs of one seed before the next, so that a change in the load of the machine affects all
-/// systems. Returns the exit code of an error that has stopped them.
+/// systems. Returns the exit code of an error that has stopped them, and the number of seeds that have begun.
 fn execute_all(
     runs: &[Planned],
     arguments: &CompareArguments,
+    budget: &TimeBudget,
     comparison: &mut Comparison,
     driver: &Driver,
-) -> Exit {
-    let bar = progress::counter(comparison.planned, "{spinner} {pos}/{len} runs  {elapsed}");
-    let mut exit = Exit::Valid;
-    let rounds = (0..arguments.seeds).flat_map(|round| (0..runs.len()).map(move |run| (round, run)));
-    let execute = |(round, run): (u64, usize)| {
-        let planned = &runs[run];
-        let plan = Plan { seed: Seed(planned.plan.seed.0.wrapping_add(round)), ..planned.plan.clone() };
-        let command = format!("{} --seed {}", planned.command, plan.seed);
-        let waits = &mut progress::Waits(&bar, &plan.system.name);
-        let verdict = execute_one(&plan, &command, arguments.sim, round, driver, waits);
-        (planned, plan, command, verdict)
+) -> (Exit, u64) {
+    let most = arguments.seed_count();
+    let bar = match arguments.budget {
+        Some(_) => progress::counter(0, "{spinner} {pos} runs  {elapsed}"),
+        None => progress::counter(most * runs.len() as u64, "{spinner} {pos}/{len} runs  {elapsed}"),
     };
-    driver.for_each(rounds, execute, |(planned, plan, command, verdict)| {
+    let total =
+        if arguments.budget.is_some() { String::new() } else { format!("/{}", most * runs.len() as u64) };
+    let mut exit = Exit::Valid;
+    let has_failed = AtomicBool::new(false);
+    let mut rounds = Rounds::new(budget);
+    let begin =
+        |turn: Turn| (!has_failed.load(Ordering::Relaxed) && rounds.admits(turn.number)).then_some(());
+    let execute = |turn: Turn, ()| {
+        let planned = &runs[turn.system];
+        let plan = planned.plan.with_seed(Seed(turn.seed));
+        let command = planned.command.clone().with_flag("--seed", plan.seed);
+        let waits = &mut progress::Waits(&bar, &plan.system.name);
+        let verdict = execute_one(&plan, &command, arguments.sim, turn.number, driver, waits);
+        (plan, command, verdict)
+    };
+    let seeds = runs.iter().map(|run| Seeds::new(run.plan.seed.0, Some(most))).collect();
+    driver.series(seeds, Stop::Never).run(begin, execute, |turn, _, (plan, command, verdict)| {
+        let planned = &runs[turn.system];
         let name = format!(
             "{}, {}, seed {}",
             comparison.subject(&planned.condition),
@@ -109,10 +138,10 @@ fn execute_all(
         );
         let verdict = match verdict {
             Ok(verdict) => verdict,
-            Err(_) if driver.is_interrupted() => return ControlFlow::Break(()),
+            Err(_) if driver.is_interrupted() => return,
             Err(error) => {
                 exit = bar.suspend(|| fail((&error).into(), &format!("{name}: {error}")));
-                return ControlFlow::Break(());
+                return has_failed.store(true, Ordering::Relaxed);
             }
         };
         if verdict.ended == rashomon_results::Ended::Failed {
@@ -128,18 +157,17 @@ fn execute_all(
             let is_starved = verdict.measurement.as_ref().is_some_and(|measurement| measurement.starved);
             let outage = if is_starved { outage + ", on a starved machine" } else { outage };
             let number = comparison.runs.len() + 1;
-            bar.suspend(|| errln!("{number}/{}  {name}: {}{outage}", comparison.planned, verdict.valid));
+            bar.suspend(|| errln!("{number}{total}  {name}: {}{outage}", verdict.valid));
         }
         let promises = promises(&verdict);
         let mut run =
             MeasuredRun::new(planned.condition.clone(), driver.version(&plan), plan.seed.0, verdict);
         run.promises = promises;
-        run.command = command;
+        run.command = command.to_string();
         comparison.runs.push(run);
-        ControlFlow::Continue(())
     });
     bar.finish_and_clear();
-    exit
+    (exit, rounds.begun())
 }
 
 /// What the checkers of the workload have verified, each as a sentence.
@@ -152,7 +180,7 @@ fn promises(verdict: &RunVerdict) -> Vec<String> {
 /// (`round` 0), or if it is invalid. The others need no files, because their seeds repeat them exactly.
 fn execute_one(
     plan: &Plan,
-    command: &str,
+    command: &CommandLine,
     is_simulated: bool,
     round: u64,
     driver: &Driver,

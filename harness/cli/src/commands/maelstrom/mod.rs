@@ -7,18 +7,18 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use rashomon_core::generator::{Mix, MixOption};
-use rashomon_core::{DiskKind, FabricKind, Family, FaultKind, Map, Need, NodeId, Recovery, Seed, SystemInfo};
+use rashomon_core::{FabricKind, FaultKind, NodeId, Recovery, Seed, SystemInfo};
 use rashomon_live::maelstrom::{Latency, LatencyDistribution, MaelstromConfig, Shown, Topology};
 use rashomon_plan::registry::{self, unknown};
-use rashomon_plan::{Environment, Mixes, Nemesis, Plan, Random, Simulation, System, SystemKind, Timed};
-use rashomon_results::UntestedFault;
+use rashomon_plan::{Environment, Nemesis, PlanFile, Random, Request, System, SystemKind, Timed, Values};
+use rashomon_results::{CommandLine, UntestedFault};
 use rashomon_run::MaelstromTest;
 use rashomon_workloads::{Echo, Register, Workload};
 
 use self::flags::{Distribution, MaelstromTestArguments, Shape};
 use crate::driver::Driver;
 use crate::exit::{CommandError, Exit};
-use crate::input::plan::{fresh_seed, program, quoted};
+use crate::input::plan::{fresh_seed, program, stretches_by_default};
 use crate::input::words;
 use crate::output::progress;
 use crate::output::results::conclude;
@@ -103,45 +103,38 @@ fn planned(arguments: &MaelstromTestArguments) -> Result<MaelstromTest, String> 
         reason: "it needs at least two nodes".to_owned(),
         no_time: false,
     };
-    let plan = Plan {
-        system: Arc::new(System {
-            name: name(&arguments.bin),
-            summary: "a program that speaks Maelstrom's protocol".to_owned(),
-            durable: false,
-            recovery: Recovery { passes: 1, ..Recovery::PROGRAM },
-            settle: if known.settles { arguments.settle } else { Duration::ZERO },
-            ..System::new(SystemKind::Maelstrom, &SystemInfo::DEFAULT)
-        }),
-        nodes: nodes.len() as u16,
-        fabric: FabricKind::default(),
-        disk: DiskKind::default(),
-        machine: rashomon_run::LOCAL_MACHINE,
-        impossible_faults: without_links.into_iter().map(untested).collect(),
-        has_drawn_faults: false,
-        workload: known.name.to_owned(),
-        time_limit: arguments.time_limit,
-        clocks: rashomon_plan::Clocks {
-            stretch: crate::input::plan::stretches_by_default(),
-            is_time_limit_set: true,
-            is_interval_set: true,
-        },
-        rate: arguments.rate,
-        concurrency: arguments.concurrency.clients(nodes.len()),
-        isolation: arguments.consistency_models,
-        seed: Seed(arguments.seed.unwrap_or_else(fresh_seed)),
-        bugs: Vec::new(),
-        behaviour: None,
-        both_sides: false,
-        mix: mix(arguments, known)?,
-        mixes: Mixes::default(),
-        measure: None,
-        input: None,
-        scenarios: Vec::new(),
-        given: Box::default(),
-        options: Map::new(),
-        simulation: Simulation::default(),
-        nemesis: Nemesis::Random(Random::timed(kinds, Timed::every(arguments.nemesis_interval))),
+    let system = System {
+        name: name(&arguments.bin),
+        summary: "a program that speaks Maelstrom's protocol".to_owned(),
+        workloads: vec![known.name.to_owned()],
+        durable: false,
+        recovery: Recovery { passes: 1, ..Recovery::PROGRAM },
+        settle: if known.settles { arguments.settle } else { Duration::ZERO },
+        ..System::new(SystemKind::Maelstrom, &SystemInfo::DEFAULT)
     };
+    let flags = PlanFile {
+        nodes: Some(nodes.len() as u16),
+        fabric: Some(FabricKind::Loopback),
+        time_limit: Some(arguments.time_limit),
+        stretch: stretches_by_default(),
+        rate: Some(arguments.rate),
+        concurrency: Some(arguments.concurrency.clients(nodes.len())),
+        nemesis: Some(Nemesis::Random(Random::timed(kinds, Timed::default()))),
+        ..PlanFile::default()
+    };
+    let request = Request::of_flags(flags)
+        .with_faults(None, Some(arguments.nemesis_interval))
+        .with_system(Some(Arc::new(system)))
+        .on(Environment::Processes, rashomon_run::LOCAL_MACHINE);
+    // The workload has Maelstrom's name, under which a request would not find its options.
+    let mix = mix(arguments, known)?;
+    let complete = |plan: &mut Values| {
+        (plan.mix, plan.isolation) = (mix, arguments.consistency_models);
+        plan.impossible_faults = without_links.into_iter().map(untested).collect();
+    };
+    let plan =
+        request.resolve(arguments.seed.unwrap_or_else(fresh_seed)).and_then(|plan| plan.changed(complete));
+    let plan = plan.map_err(|error| error.to_string())?;
     let latency = Latency {
         mean: Duration::from_millis(arguments.latency.into()),
         distribution: match arguments.latency_dist {
@@ -233,44 +226,25 @@ fn mix(arguments: &MaelstromTestArguments, known: &Known) -> Result<Mix, String>
     }
 }
 
-/// Parses the value of `--nemesis`. Fails with the reason if one of the faults cannot be injected in this
-/// test.
+/// Parses the value of `--nemesis`.
 fn faults(text: &str) -> Result<Vec<FaultKind>, String> {
     let list = rashomon_plan::parse_kinds(text, &[]).map_err(|reason| format!("--nemesis: {reason}"))?;
     let mut kinds = list.kinds;
     kinds.retain(|kind| !(kind.is_operational() && list.implied.contains(kind)));
-    for kind in &kinds {
-        let reason = match kind {
-            kind if kind.spec().family == Family::Disk || kind.needs_own_disk() => {
-                "the harness does not control the disk of the program"
-            }
-            FaultKind::SlowNode => "the harness does not control the speed of the program",
-            kind if kind.spec().needs == Need::Clocks => "the program uses the clock of this machine",
-            FaultKind::Membership => "the protocol has no request that changes the members of a cluster",
-            kind if kind.is_operational() => "it needs a program with a system file",
-            _ => continue,
-        };
-        return Err(format!("--nemesis: {kind} is not possible: {reason}"));
-    }
     Ok(kinds)
 }
 
 /// The command that repeats the run: the one that was given, with the seed.
-fn command(seed: Seed) -> String {
-    let mut words = vec![program()];
+fn command(seed: Seed) -> CommandLine {
+    let mut command = CommandLine::default().with([program()]);
     let mut given = words::shown();
     while let Some(word) = given.next() {
         match word.as_str() {
             "--seed" | "-s" => drop(given.next()),
             word if word.starts_with("--seed=") => {}
-            "--" => {
-                words.extend([format!("--seed {seed}"), "--".to_owned()]);
-                words.extend(given.map(|word| quoted(&word)));
-                return words.join(" ");
-            }
-            word => words.push(quoted(word)),
+            "--" => return command.with_flag("--seed", seed).with(["--"]).with(given),
+            _ => command = command.with([word]),
         }
     }
-    words.push(format!("--seed {seed}"));
-    words.join(" ")
+    command.with_flag("--seed", seed)
 }

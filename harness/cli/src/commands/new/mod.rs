@@ -7,10 +7,11 @@ use std::io::{ErrorKind, Write};
 use std::path::{Path, PathBuf};
 
 use clap::Args;
+use rashomon_core::shell::quoted;
 use rashomon_system_file::Project;
 
 use crate::exit::{Exit, fail};
-use crate::input::plan::{program, quoted};
+use crate::input::plan::program;
 
 /// Write a file that describes your program or Compose project, to test it as it is.
 #[derive(Debug, Args)]

@@ -6,15 +6,15 @@ mod script;
 use std::io::{self, IsTerminal};
 
 use clap::Args;
-use rashomon_plan::Environment;
+use rashomon_plan::{Environment, Mode};
 use rashomon_results::{NoteKind, counted};
-use rashomon_run::interpreter::shell::{Console, no_faults};
+use rashomon_run::interpreter::shell::Console;
 use rashomon_run::progress::{Event, Observer, Phase};
 
 use crate::driver::Driver;
 use crate::exit::{CommandError, Exit};
 use crate::input::flags::PlanArguments;
-use crate::input::plan::{self, PlanRequest};
+use crate::input::plan;
 use crate::output::flags::OutputArguments;
 use crate::output::results::conclude;
 
@@ -36,9 +36,8 @@ pub(crate) struct ShellArguments {
 }
 
 pub(crate) fn run(arguments: &ShellArguments) -> Result<Exit, CommandError> {
-    let request = PlanRequest::read(&arguments.plan, None, Environment::Processes)?;
-    let seed = request.seed().unwrap_or_else(plan::fresh_seed);
-    let plan = request.under(no_faults()).plan(None, seed)?.by_hand();
+    let plan = plan::read(&arguments.plan, None, Environment::Processes, Mode::Shell)?
+        .resolve_or(plan::fresh_seed())?;
     let mut driver = Driver::for_plan(Environment::Processes, &plan, &arguments.output)?;
     driver.shared.use_known = true;
     let bugs =
@@ -77,6 +76,7 @@ impl Observer for Messages {
             | Event::Nodes(_)
             | Event::Trial(_)
             | Event::FreshCluster
+            | Event::Stalled(_)
             | Event::Tick(_) => return,
             Event::Phase(phase) => return errln!("{}", phase.title()),
             Event::Violation(text) => format!("violation: {text}"),

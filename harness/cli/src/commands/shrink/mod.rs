@@ -15,7 +15,7 @@ use serde_json::{Value, json};
 
 use crate::driver::Driver;
 use crate::exit::{CommandError, Exit};
-use crate::input::plan::{program, quoted, resolved};
+use crate::input::plan::{command_of_file, resolved};
 use crate::output::destination::{claim_folder_of_runs, wrong_folder};
 use crate::output::results::print_paragraph;
 use runner::LiveRunner;
@@ -108,11 +108,10 @@ pub(crate) fn run(arguments: &ShrinkArguments) -> Result<Exit, CommandError> {
 /// The command that runs the shrunk plan in `file`. It has `--no-known` if a `[[known]]` entry could
 /// otherwise accept the failure.
 fn repeat_command(original: &Original, file: &Path) -> String {
-    format!("{} --times 10{}", command(file), if original.use_known { "" } else { " --no-known" })
-}
-
-fn command(file: &Path) -> String {
-    format!("{} test --plan {}", program(), quoted(&file.display().to_string()))
+    command_of_file("test", file)
+        .with_flag("--times", 10)
+        .with_switch("--no-known", !original.use_known)
+        .to_string()
 }
 
 struct Size {

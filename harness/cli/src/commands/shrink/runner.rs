@@ -17,8 +17,9 @@ use rashomon_run::interpreter::InterpreterError;
 use rashomon_run::{FinishedRun, RunError};
 use rashomon_search::shrink::live::{AttemptOutcome, Original, Runner, sentence};
 
-use super::{Size, command};
+use super::Size;
 use crate::driver::Driver;
+use crate::input::plan::command_of_file;
 use crate::output::progress::Waits;
 
 /// Number of consecutive failed starts that end the search. A single failure may be due to a busy machine.
@@ -123,7 +124,10 @@ impl Runner for LiveRunner<'_> {
         }
         self.bar.set_message(format!("run {}, {phase}: {}", self.runs + 1, sentence(plans.first()?)));
         let execute = |(position, plan)| {
-            (position, self.driver.run(plan, &command(self.file), &mut Waits(&self.bar, phase)))
+            (
+                position,
+                self.driver.run(plan, &command_of_file("test", self.file), &mut Waits(&self.bar, phase)),
+            )
         };
         let mut outcomes = BTreeMap::new();
         self.driver.for_each(plans.iter().enumerate(), execute, |(position, outcome)| {

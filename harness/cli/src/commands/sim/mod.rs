@@ -9,22 +9,22 @@ use std::time::Duration;
 use clap::Args;
 use rashomon_core::Validity;
 use rashomon_plan::draw::{describe, describe_fields};
-use rashomon_plan::{Environment, Plan, PlanError};
-use rashomon_results::{Baseline, Shard, Status};
+use rashomon_plan::{Environment, Mode, Plan};
+use rashomon_results::{Baseline, CommandLine, Status};
 use rashomon_run::progress::NoObserver;
 use rashomon_run::{FinishedRun, RunError, Settings};
 use rashomon_search::shrink::sim::NotShrunk;
-use rashomon_search::sweep::{Difference, SeedResults, SeedRun, Sweep, SweepOutcome, seed_name};
+use rashomon_search::sweep::{Difference, SeedResults, SeedRun, Stop, Sweep, SweepOutcome, Turn, seed_name};
 
 use crate::driver::Driver;
 use crate::exit::{CommandError, Exit, fail};
 use crate::input::flags::{BudgetArguments, PlanArguments, ShardArguments};
-use crate::input::plan::{self, PlanRequest};
+use crate::input::plan;
 use crate::kubernetes::KubernetesArguments;
 use crate::output::flags::OutputArguments;
 use crate::output::progress;
 use crate::output::results::{Unfinished, conclude_since, conclude_suite, print, sort_by_finding};
-use crate::selection::{Selection, SuiteArguments};
+use crate::selection::{Selection, SeriesFlags, SuiteArguments, Verb};
 
 /// Run a system in virtual time: many seeds, or one that is repeated bit for bit.
 ///
@@ -78,60 +78,12 @@ pub(crate) struct SimArguments {
     pub(crate) kubernetes: KubernetesArguments,
 }
 
-/// The seeds of one system.
-struct Work {
-    flags: PlanArguments,
-    request: PlanRequest,
-    shard: Shard,
-    /// The plan of the first seed.
-    plan: Plan,
-}
-
-impl SimArguments {
-    fn is_sweep(&self) -> bool {
-        self.seeds.is_some() || self.budget.is_set()
-    }
-
-    /// The number of seeds of each system in all shards. `None` if only the budget ends them.
-    fn seed_count(&self) -> Option<u64> {
-        self.seeds.or((!self.budget.is_set()).then_some(1))
-    }
-}
-
-impl Work {
-    /// Returns the plan of the system that `flags` name without random choices, and the work.
-    fn new(
-        arguments: &SimArguments,
-        flags: PlanArguments,
-        shard: Shard,
-        is_drawn: bool,
-    ) -> Result<(Plan, Work), PlanError> {
-        let request = PlanRequest::read(&flags, None, Environment::Simulation)?;
-        let first =
-            request.seed().unwrap_or_else(|| if arguments.is_sweep() { 0 } else { plan::fresh_seed() });
-        let asked = request.plan(None, first)?;
-        // An error in this plan is an error for every seed.
-        let plan = if is_drawn { request.drawn(first)? } else { asked.clone() };
-        Ok((asked, Work { flags, request, shard, plan }))
-    }
-
-    /// The command that repeats one seed of a sweep. With a plan file, only another sweep draws the same
-    /// values.
-    fn seed_command(&self, plan: &Plan) -> String {
-        let sweep = if self.flags.plan.is_some() { " --seeds 1" } else { "" };
-        plan::command("sim", plan, &self.flags) + sweep
-    }
-
-    /// The number of seeds in this shard. `None` if only the budget ends them.
-    fn count(&self, arguments: &SimArguments) -> Option<u64> {
-        arguments.seed_count().map(|seeds| self.shard.count(seeds))
-    }
-}
-
 pub(crate) fn run(arguments: &SimArguments) -> Result<Exit, CommandError> {
     let budget = arguments.budget.start();
     budget.check_sweep().map_err(|reason| CommandError::usage(&reason))?;
-    let is_sweep = arguments.is_sweep() || arguments.suite.candidates(&arguments.plan)?.len() > 1;
+    let is_sweep = arguments.seeds.is_some()
+        || arguments.budget.is_set()
+        || arguments.suite.candidates(&arguments.plan)?.len() > 1;
     if let Some(schedule) = plan::read_schedule(&arguments.plan, arguments.seeds.is_some())? {
         if arguments.budget.is_set() || arguments.shard.shard.part().is_some() {
             return Err(CommandError::usage(
@@ -150,22 +102,37 @@ pub(crate) fn run(arguments: &SimArguments) -> Result<Exit, CommandError> {
             &arguments.output,
         ));
     }
-    let is_drawn = is_sweep || arguments.plan.plan.is_none();
-    let selecting = (&arguments.suite, &arguments.plan, arguments.shard.shard);
-    let prepare = |flags, shard| Work::new(arguments, flags, shard, is_drawn);
-    let (selection, works) = Selection::new("sim", Environment::Simulation, selecting, prepare)?;
-    selection.check_shard(is_sweep)?;
-    let plan = &works[0].plan;
+    let mode = if is_sweep || arguments.plan.plan.is_none() { Mode::Sweep } else { Mode::Test };
+    let selection = Selection::new(SeriesFlags {
+        verb: Verb::Sim,
+        mode,
+        plan: &arguments.plan,
+        suite: &arguments.suite,
+        budget: &arguments.budget,
+        seeds: arguments.seeds,
+        times: None,
+        shard: arguments.shard.shard,
+        replay: None,
+        only: &[],
+        own: CommandLine::default()
+            .with_switch("--keep-going", arguments.keep_going)
+            .with_switch("--allow-nondeterminism", arguments.allow_nondeterminism),
+    })?;
+    let plan = &selection.members[0].first;
     let mut driver = start_driver(arguments, plan)?;
     driver.shared.budget = budget;
     // Nodes check their options when they start. A single run reports that as a usage error.
     let starts = || rashomon_run::in_memory(plan, driver.shared.limits, &AtomicBool::new(true)).is_ok();
     if selection.is_several() || is_sweep && starts() {
         let unfinished = selection.begin(&arguments.output)?;
-        return Ok(many(arguments, &selection, &works, &driver, unfinished));
+        return Ok(many(arguments, &selection, &driver, unfinished));
     }
-    errln!("seed {}: {}", plan.seed, if is_drawn { describe(plan) } else { describe_fields(plan) });
-    Ok(one(arguments, plan, &driver, selection.baseline))
+    errln!(
+        "seed {}: {}",
+        plan.seed,
+        if mode == Mode::Sweep { describe(plan) } else { describe_fields(plan) }
+    );
+    Ok(one(arguments, plan, &driver, selection.baseline.clone()))
 }
 
 fn start_driver(arguments: &SimArguments, plan: &Plan) -> Result<Driver, CommandError> {
@@ -204,44 +171,37 @@ const SHARE_OF_SEEDS: f64 = 0.75;
 /// How often the progress is printed without a terminal.
 const PROGRESS_INTERVAL: Duration = Duration::from_secs(15);
 
-/// The number of seeds of all systems in this shard. `None` if only the budget ends them.
-fn total(arguments: &SimArguments, works: &[Work]) -> Option<u64> {
-    works.iter().try_fold(0_u64, |sum, work| sum.checked_add(work.count(arguments)?))
-}
-
 /// Runs the seeds of each system until its last one, its first failure or the end of the budget.
 fn run_seeds(
     arguments: &SimArguments,
-    selection: &Selection,
-    works: &[Work],
+    selection: &Selection<'_>,
     driver: &Driver,
 ) -> Vec<(Sweep, SeedResults)> {
-    let asked = total(arguments, works);
+    let asked = selection.runs();
     let view = progress::SuiteView::start("seeds", asked, arguments.budget.budget);
     let is_late = AtomicBool::new(false);
-    let seeds = works.iter().map(|work| {
-        let positions = work.shard.positions(arguments.seed_count().unwrap_or(u64::MAX));
-        let seeds = positions.map(|position| work.plan.seed.0.saturating_add(position)).enumerate();
-        seeds.take_while(|(count, _)| *count == 0 || !is_late.load(Ordering::Relaxed))
-    });
-    let execute = |system: usize, (count, seed)| {
-        let work = &works[system];
-        let plan = work.request.drawn(seed).expect("what is right for one seed is right for all");
-        let settings = driver.settings(&plan, &work.seed_command(&plan));
+    let begin = |turn: Turn| (turn.number == 0 || !is_late.load(Ordering::Relaxed)).then_some(());
+    let execute = |turn: Turn, ()| {
+        let member = &selection.members[turn.system];
+        let plan = member.plan(&selection.flags, turn).expect("what is right for one seed is right for all");
+        // With a plan file, only another sweep draws the same values.
+        let sweep = member.flags.plan.is_some().then_some(1);
+        let settings =
+            driver.settings(&plan, &member.command(&selection.flags, &plan).with_each("--seeds", sweep));
         let expected = selection.expected(&plan);
-        let _running = view.begin(&selection.case_name(system, &seed_name(seed)));
-        let run = SeedRun::unless(&is_late, &driver.shared.budget, plan, settings, count == 0);
-        (count, if let Some(expected) = expected { run.map(|run| run.expecting(expected)) } else { run })
+        let _running = view.begin(&selection.case_name(turn.system, &seed_name(turn.seed)));
+        let run = SeedRun::unless(&is_late, &driver.shared.budget, plan, settings, turn.number == 0);
+        if let Some(expected) = expected { run.map(|run| run.expecting(expected)) } else { run }
     };
-    let mut results: Vec<SeedResults> = works.iter().map(|_| SeedResults::default()).collect();
+    let mut results: Vec<SeedResults> = selection.members.iter().map(|_| SeedResults::default()).collect();
     let mut has_failure = false;
     let mut next_line = PROGRESS_INTERVAL;
-    let record = |system: usize, sweep: &mut Sweep, (count, run): (usize, Option<SeedRun>)| {
+    let record = |Turn { system, number, .. }, sweep: &mut Sweep, run: Option<SeedRun>| {
         let Some(run) = run else {
             // Only the first seed shows that the system is deterministic.
             return sweep
                 .errors
-                .extend((count == 0).then(|| "the --budget ended before the first seed".to_owned()));
+                .extend((number == 0).then(|| "the --budget ended before the first seed".to_owned()));
         };
         let case = &run.case;
         let done = view.count_case();
@@ -257,10 +217,11 @@ fn run_seeds(
         sweep.is_over |= has_failure
             && !arguments.no_shrink
             && time_to_shrink.is_some_and(|time| driver.elapsed() >= time);
-        results[system].add(sweep, run, arguments.keep_going);
+        results[system].add(sweep, run);
     };
-    let sweeps = with_alarm(driver.shared.budget.left_for_simulations(), &is_late, || {
-        Sweep::run_in_turns(seeds.collect(), driver.jobs(), &driver.interrupted, execute, record)
+    let stop = if arguments.keep_going { Stop::Never } else { Stop::AtFailure };
+    let sweeps = with_alarm(driver.shared.budget.left_before_report(), &is_late, || {
+        driver.series(selection.seeds(), stop).run(begin, execute, record)
     });
     view.finish();
     sweeps.into_iter().zip(results).collect()
@@ -282,24 +243,17 @@ fn with_alarm<T>(time: Option<Duration>, alarm: &AtomicBool, work: impl FnOnce()
 /// Runs many seeds, and keeps the simplest invalid run of each finding.
 fn many(
     arguments: &SimArguments,
-    selection: &Selection,
-    works: &[Work],
+    selection: &Selection<'_>,
     driver: &Driver,
     unfinished: Unfinished,
 ) -> Exit {
-    let length = arguments.budget.flags_with(arguments.seeds);
-    let keep_going = if arguments.keep_going { " --keep-going" } else { "" };
-    let allow = if arguments.allow_nondeterminism { " --allow-nondeterminism" } else { "" };
-    let flags = format!("{length}{keep_going}{allow}");
     let shrink = |plan: &Plan, settings: &Settings, run| {
         shrink::shrink_and_keep(arguments, plan, run, settings, driver)
     };
     let (mut parts, mut kept, mut difference) = (Vec::new(), Vec::new(), None);
-    for (work, (mut sweep, results)) in works.iter().zip(run_seeds(arguments, selection, works, driver)) {
-        let expected = driver.required_cases(&mut sweep, work.count(arguments));
-        let info = driver.suite_info(&work.plan, &(plan::command("sim", &work.plan, &work.flags) + &flags));
-        let shard = arguments.shard.shard;
-        match results.conclude(sweep, info, shard, expected, arguments.allow_nondeterminism, &shrink) {
+    for (system, (sweep, results)) in run_seeds(arguments, selection, driver).into_iter().enumerate() {
+        let info = selection.info(system, driver);
+        match results.conclude(sweep, info, arguments.shard.shard, arguments.allow_nondeterminism, &shrink) {
             Ok(SweepOutcome { suite, kept: runs, difference: own }) => {
                 parts.push(suite);
                 kept.extend(runs);
@@ -308,8 +262,7 @@ fn many(
             Err(error) => return fail(Exit::Harness, &error),
         }
     }
-    let mut suite = selection.join(parts, &flags, driver);
-    driver.add_budget_notes(&mut suite, total(arguments, works));
+    let suite = selection.join(parts, driver);
     sort_by_finding(&suite, &mut kept, |run| &run.outcome);
     let exit =
         conclude_suite(&suite, Some(unfinished), kept.first().map(|run| &run.outcome), &arguments.output);

@@ -9,7 +9,7 @@ use rashomon_search::shrink::sim::{Effort, Kept, NotShrunk, Progress, keep, shri
 
 use super::SimArguments;
 use crate::driver::Driver;
-use crate::input::plan::{program, quoted};
+use crate::input::plan::command_of_file;
 use crate::output::progress;
 use crate::output::terminal::is_terminal;
 
@@ -25,8 +25,8 @@ pub(super) fn shrink_and_keep(
     settings: &Settings,
     driver: &Driver,
 ) -> Result<Kept, RunError> {
-    let replay = |file: &Path| format!("{} sim --plan {}", program(), quoted(&file.to_string_lossy()));
-    let time = driver.shared.budget.left_for_simulations().unwrap_or(DEFAULT_TIME);
+    let replay = |file: &Path| command_of_file("sim", file);
+    let time = driver.shared.budget.left_before_report().unwrap_or(DEFAULT_TIME);
     if arguments.no_shrink {
         return keep(plan, original, Err(NotShrunk::Disabled), settings, replay);
     }
@@ -47,13 +47,12 @@ pub(super) fn shrink_and_keep(
 /// What shrinking changed, and the commands for both runs.
 pub(super) fn text(kept: &Kept) -> String {
     let Ok(shrunk) = &kept.shrunk else { return kept.summary() };
-    let schedule = quoted(&kept.outcome.folder.shrunk_file().display().to_string());
     format!(
-        "{}  live    {} test --plan {schedule} --times 10\n  \
+        "{}  live    {}\n  \
          from    {}\n          \
          kept in {}\n",
         kept.summary(),
-        program(),
+        command_of_file("test", &kept.outcome.folder.shrunk_file()).with_flag("--times", 10),
         shrunk.command,
         kept.outcome.folder.original().display()
     )

@@ -9,7 +9,7 @@ use clap::Args;
 use rashomon_core::Map;
 use rashomon_plan::{Environment, registry};
 use rashomon_report::index;
-use rashomon_results::{Case, RunInfo, Shard, Suite};
+use rashomon_results::{Case, CommandLine, RunInfo, Shard, Suite};
 use rashomon_search::stop_if;
 use rashomon_search::zoo::{Effort, Examination, SearchResult, Subject, Variant, ZooOutcome};
 
@@ -101,7 +101,7 @@ pub(crate) fn run(arguments: &ZooArguments) -> Result<Exit, CommandError> {
         progress.push(Progress { subject, sim: None, live: None, info: rashomon_run::info(&plan) });
     }
     let mut driver = Driver::start(Environment::Processes, &live_plans, &arguments.output.out)?;
-    driver.shared.command = format!("{} zoo --live-seeds {}", program(), effort.live);
+    driver.shared.command = CommandLine::new(&program(), "zoo").with_flag("--live-seeds", effort.live);
     if let Some(version) = &arguments.output.system_version {
         driver.shared.system_version.clone_from(version);
     }

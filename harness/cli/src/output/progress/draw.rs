@@ -8,6 +8,7 @@ use rashomon_core::NodeId;
 use rashomon_results::terminal::wrap;
 use rashomon_run::progress::Phase;
 
+use super::overdue;
 use super::state::{
     Case, Column, Detail, Fault, Line, MAX_COLUMNS, Mark, Node, Run, State, Suite, Unprinted,
 };
@@ -308,14 +309,10 @@ fn phase(run: &Run) -> String {
     match run.cluster.phase {
         None => "waiting".to_owned(),
         Some(Phase::Main) => {
-            let passed = run.cluster.now.since(run.cluster.start).as_secs();
-            let limit = run.limit.as_secs_f64().ceil() as u64;
-            // Stalls and the last recovery check can prolong a run.
-            if passed > limit {
-                format!("running, {passed} s ({limit} s planned)")
-            } else {
-                format!("running, {passed} of {limit} s")
-            }
+            let passed = run.cluster.now.since(run.cluster.start);
+            overdue(passed, run.limit, run.cluster.stalled).unwrap_or_else(|| {
+                format!("running, {} of {} s", passed.as_secs(), run.limit.as_secs_f64().ceil())
+            })
         }
         Some(Phase::Scenario(name)) => format!("scenario {name}"),
         Some(phase) => phase.title().to_owned(),

@@ -8,8 +8,8 @@ use rashomon_plan::Plan;
 use rashomon_results::trials::TrialStatus;
 use rashomon_run::progress::{Event, Observer, Phase};
 
-use super::FRESH_CLUSTER;
 use super::screen::RunningCase;
+use super::{FRESH_CLUSTER, overdue};
 use crate::kubernetes::shard;
 
 /// The current state of a run.
@@ -22,6 +22,8 @@ struct Status {
     /// When the phase began.
     start: Time,
     now: Time,
+    /// How much time the stalls of the machine have taken.
+    stalled: Duration,
     ok: u64,
     fail: u64,
     info: u64,
@@ -50,6 +52,7 @@ impl Status {
             Event::FreshCluster => {
                 *self = Status { limit: self.limit, has_trials: self.has_trials, ..Status::default() }
             }
+            Event::Stalled(time) => self.stalled = *time,
             Event::Nodes(_)
             | Event::Trial(_)
             | Event::Problem(_)
@@ -71,14 +74,12 @@ impl Status {
     fn line(&self) -> String {
         let faults: Vec<&str> = self.faults.values().map(String::as_str).collect();
         let faults = if faults.is_empty() { "no fault".to_owned() } else { faults.join(", ") };
+        let (passed, limit) = (self.now.since(self.start), self.limit);
+        let running = overdue(passed, limit, self.stalled)
+            .unwrap_or_else(|| format!("running {:.0}/{:.0} s", passed.as_secs_f64(), limit.as_secs_f64()));
         format!(
-            "running {:.0}/{:.0} s  {:.0} ops/s  {} ok {} fail {} info  [{faults}]",
-            self.now.since(self.start).as_secs_f64(),
-            self.limit.as_secs_f64(),
-            self.rate,
-            self.ok,
-            self.fail,
-            self.info
+            "{running}  {:.0} ops/s  {} ok {} fail {} info  [{faults}]",
+            self.rate, self.ok, self.fail, self.info
         )
     }
 }
@@ -105,7 +106,7 @@ impl Observer for Log {
             Event::Phase(phase @ (Phase::Starting | Phase::Scenario(_) | Phase::Repeating)) => {
                 errln!("{}", phase.title());
             }
-            Event::Phase(_) | Event::Op(_) | Event::Healed(_) | Event::Nodes(_) => {}
+            Event::Phase(_) | Event::Op(_) | Event::Healed(_) | Event::Nodes(_) | Event::Stalled(_) => {}
             Event::FreshCluster => errln!("{FRESH_CLUSTER}"),
             Event::Injected(..) | Event::Violation(_) if self.status.has_trials => {}
             Event::Injected(_, fault, target) => {

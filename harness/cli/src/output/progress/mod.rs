@@ -27,6 +27,13 @@ use state::{Detail, Run, Suite};
 
 const FRESH_CLUSTER: &str = "a fresh cluster takes over";
 
+/// Describes a run that has passed its time limit. Stalls and the last recovery check can prolong it.
+fn overdue(passed: Duration, limit: Duration, stalled: Duration) -> Option<String> {
+    let (passed, limit) = (passed.as_secs_f64().round(), limit.as_secs_f64().round());
+    let cause = if stalled >= Duration::from_secs(1) { "; the machine is busy" } else { "" };
+    (passed > limit).then(|| format!("running, {passed} s ({limit} s planned{cause})"))
+}
+
 /// Shows a single run. The live view is cleared when the observer is dropped.
 pub(crate) fn observer(plan: &Plan) -> Box<dyn Observer> {
     observer_of_nodes(plan, &NodeId::first(plan.nodes))

@@ -164,6 +164,8 @@ pub(super) struct Run {
 pub(super) struct Cluster {
     /// `None` while the run waits for its turn.
     pub(super) phase: Option<Phase>,
+    /// How much time the stalls of the machine have taken.
+    pub(super) stalled: Duration,
     pub(super) now: Time,
     /// When the main phase began.
     pub(super) start: Time,
@@ -208,6 +210,10 @@ impl Run {
             Event::Op(op) => {
                 self.advance(op.time);
                 return self.cluster.count(op.kind, op.process);
+            }
+            Event::Stalled(time) => {
+                self.cluster.stalled = *time;
+                return;
             }
             Event::Tick(now) => {
                 self.advance(*now);

@@ -136,12 +136,14 @@ fn avoiding_failure(plan: &Plan, last: &FinishedRun) -> Option<Plan> {
         options.at_least = options.at_least.map(|time| time.saturating_sub(tested));
     }
     let seed = Seed(plan.seed.split("continuation").0 % 1_000_000);
-    (last.verdict.is_cut_short && (!random.kinds.is_empty() || plan.kinds().is_empty())).then(|| Plan {
-        nemesis: Nemesis::Random(random),
-        time_limit: plan.time_limit.saturating_sub(tested).max(MIN_TIME_LIMIT).min(plan.time_limit),
-        seed,
-        ..plan.clone()
-    })
+    if !last.verdict.is_cut_short || random.kinds.is_empty() && !plan.kinds().is_empty() {
+        return None;
+    }
+    let time_limit = plan.time_limit.saturating_sub(tested).max(MIN_TIME_LIMIT).min(plan.time_limit);
+    let next = plan
+        .with_seed(seed)
+        .changed(|plan| (plan.nemesis, plan.time_limit) = (Nemesis::Random(random), time_limit));
+    Some(next.expect("a plan stays valid with fewer kinds and less time"))
 }
 
 /// Selects the fault to avoid after a known failure has ended a run. This is the last fault of a kind
@@ -175,7 +177,7 @@ fn combine(mut runs: Vec<FinishedRun>, plan: &Plan, settings: &Settings) -> Resu
         return Ok(main);
     }
     if let Some(command) = settings.command_for(plan.selected_trials()) {
-        main.facts.info.command = Some(command + if settings.keep_going { " --keep-going" } else { "" });
+        main.facts.info.command = Some(command.with_switch("--keep-going", settings.keep_going).to_string());
         main.verdict.info.command.clone_from(&main.facts.info.command);
     }
     for other in runs {

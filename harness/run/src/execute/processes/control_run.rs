@@ -1,12 +1,13 @@
 //! Control runs. If a system has failed for a reason that may not be its fault, such as an overloaded
 //! machine, a control run repeats the same trials without that suspected cause, to reach a verdict.
 
+use std::error::Error;
 use std::ops::Range;
 use std::sync::atomic::AtomicBool;
 use std::time::Duration;
 
 use rashomon_core::{Disruption, Fault, Stalls, Target, Time, ToleranceRule};
-use rashomon_plan::{Clocks, Nemesis, Plan};
+use rashomon_plan::{Clocks, Nemesis, Plan, PlanError};
 use rashomon_results::{Note, NoteKind, RunFolder, RunVerdict, ScheduleEntry, Status, StoreError};
 use rashomon_verdict::thresholds::START_TIME;
 use rashomon_verdict::trials::TrialSpan;
@@ -28,7 +29,7 @@ pub(in crate::execute) fn plan(
     verdict: &RunVerdict,
     trials: &[TrialSpan],
     folder: &RunFolder,
-) -> Result<Option<Plan>, StoreError> {
+) -> Result<Option<Result<Plan, PlanError>>, StoreError> {
     if verdict.status != Status::Unknown || verdict.ended.is_aborted() {
         return Ok(None);
     }
@@ -60,7 +61,7 @@ pub(in crate::execute) fn plan(
 /// Executes a control run in the subfolder `control-run`, and returns its verdict. The facts of the
 /// `original` run get its name, or a note that says why it could not take place.
 pub(in crate::execute) fn run(
-    plan: &Plan,
+    plan: Result<Plan, PlanError>,
     repeats: u8,
     original: &mut Facts,
     folder: &RunFolder,
@@ -68,6 +69,9 @@ pub(in crate::execute) fn run(
     observer: &mut dyn Observer,
     interrupted: &AtomicBool,
 ) -> Option<RunVerdict> {
+    let failed =
+        |error: &dyn Error| Note::new(NoteKind::ControlRun, format!("the control run failed: {error}"));
+    let plan = &plan.map_err(|error| original.notes.push(failed(&error))).ok()?;
     // The last recovery may take as long as the start.
     let length = original.record.totals.start.since(Time::ZERO) * 2 + plan.time_limit + final_waits(plan);
     // A correct program often needs a run without faults to be valid. Like a check, it may overrun the
@@ -93,7 +97,7 @@ pub(in crate::execute) fn run(
             Some(control.verdict)
         }
         Err(error) => {
-            original.notes.push(Note::new(NoteKind::ControlRun, format!("the control run failed: {error}")));
+            original.notes.push(failed(&error));
             None
         }
     }
@@ -111,15 +115,13 @@ impl Observer for Waits<'_> {
 }
 
 /// A plan that shows whether a process also ends by itself, after it has worked for as long as this `life`.
-fn without_faults(original: &Plan, life: Duration) -> Plan {
-    Plan {
+fn without_faults(original: &Plan, life: Duration) -> Result<Plan, PlanError> {
+    original.with_scenarios(&[]).changed(|plan| {
         // A restart policy covers the exits in the first start.
-        time_limit: START_TIME + life * 3 / 2,
-        nemesis: Nemesis::Recorded(Vec::new()),
-        scenarios: Vec::new(),
-        clocks: Clocks { stretch: true, is_time_limit_set: true, ..original.clocks },
-        ..original.clone()
-    }
+        plan.time_limit = START_TIME + life * 3 / 2;
+        plan.nemesis = Nemesis::Recorded(Vec::new());
+        plan.clocks = Clocks { stretch: true, is_time_limit_set: true, ..original.clocks };
+    })
 }
 
 /// A plan that repeats the faults within `span` with the same seed, but without the `suspects`.
@@ -128,8 +130,7 @@ fn without(
     original: &Plan,
     span: Range<Time>,
     schedule: &[ScheduleEntry],
-) -> Plan {
-    let mut plan = original.clone();
+) -> Result<Plan, PlanError> {
     let tested = span.end.since(span.start);
     let mut faults = rashomon_plan::replay::recorded_since(schedule, span.start.since(Time::ZERO));
     faults.retain_mut(|recorded| {
@@ -144,20 +145,21 @@ fn without(
         // Later faults belong to scenarios, which the plan repeats by itself.
         recorded.at <= tested && (!is_suspect || kind.ends_process())
     });
-    if suspects.contains(&ToleranceRule::HeavyMix) {
-        plan.mixes.recorded = Some(Vec::new());
-    }
-    // This may exceed the original limit, if faults have waited for a recovery.
-    plan.time_limit = tested + Duration::from_secs(1);
-    plan.nemesis = Nemesis::Recorded(faults);
-    plan.clocks = Clocks { stretch: original.stretches_faults(), is_time_limit_set: true, ..plan.clocks };
-    plan
+    original.changed(|plan| {
+        if suspects.contains(&ToleranceRule::HeavyMix) {
+            plan.mixes.recorded = Some(Vec::new());
+        }
+        // This may exceed the original limit, if faults have waited for a recovery.
+        plan.time_limit = tested + Duration::from_secs(1);
+        plan.nemesis = Nemesis::Recorded(faults);
+        plan.clocks = Clocks { stretch: original.stretches_faults(), is_time_limit_set: true, ..plan.clocks };
+    })
 }
 
 #[cfg(test)]
 mod tests {
     use rashomon_core::{FaultId, FaultKind, NodeId};
-    use rashomon_plan::{Faults, parse};
+    use rashomon_plan::{Request, parse};
     use rashomon_results::{Ended, ScheduleEvent, ToleratedFailure, Totals};
 
     use super::*;
@@ -212,8 +214,8 @@ mod tests {
             count: 1,
         });
         let file = parse("plan", r#"{"version": 1, "system": "raft", "time-limit": "60s"}"#).unwrap();
-        let original = Plan::assemble(file, None, None, Faults::default(), 1).unwrap();
-        let control = plan(&original, &verdict, &trials, &folder).unwrap().unwrap();
+        let original = Request::new(file).resolve_or(1).unwrap();
+        let control = plan(&original, &verdict, &trials, &folder).unwrap().unwrap().unwrap();
         let Nemesis::Recorded(faults) = &control.nemesis else { panic!("the faults are not repeated") };
         let faults: Vec<_> = faults.iter().map(|fault| (fault.id, fault.at.as_secs())).collect();
         assert_eq!(faults, [(Some(20), 1), (Some(30), 11)]);
@@ -221,7 +223,7 @@ mod tests {
         let settings = Settings { budget: TimeBudget::start(Duration::ZERO), ..Settings::default() };
         let mut facts = Facts::default();
         let result =
-            run(&control, 1, &mut facts, &folder, &settings, &mut NoObserver, &AtomicBool::new(false));
+            run(Ok(control), 1, &mut facts, &folder, &settings, &mut NoObserver, &AtomicBool::new(false));
         assert!(result.is_none() && facts.notes[0].text.contains("no time for a control run"));
     }
 }

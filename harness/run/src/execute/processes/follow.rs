@@ -96,6 +96,7 @@ impl Observer for Follower<'_> {
             Event::Phase(_)
             | Event::Injected(..)
             | Event::Healed(_)
+            | Event::Stalled(_)
             | Event::Nodes(_)
             | Event::Trial(_)
             | Event::FreshCluster

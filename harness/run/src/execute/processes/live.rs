@@ -1,6 +1,7 @@
 //! Runs against real processes.
 
 use std::collections::BTreeSet;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::{Duration, Instant, SystemTime};
 
@@ -90,7 +91,10 @@ pub(super) fn run(
             if let Host::Virtual(host) = &settings.host {
                 return host.start(plan);
             }
-            let program = plan.system.kind.shared_program();
+            let program = match &plan.system.kind {
+                SystemKind::Program { program, .. } => Some(Arc::clone(program)),
+                _ => None,
+            };
             let program = program.as_ref();
             let system = match &plan.system.kind {
                 SystemKind::Reference(system) | SystemKind::ReferenceAsBlackBox(system) => Some(system),
@@ -162,7 +166,7 @@ pub(super) fn start_log(folder: &RunFolder) -> Result<tracing::dispatcher::Defau
 
 fn needs_own_disk(plan: &Plan, kinds: &BTreeSet<FaultKind>) -> bool {
     // Without a disk of its own, a container keeps its files in memory.
-    let has_images = plan.system.kind.program().is_some_and(|program| !program.images().is_empty());
+    let has_images = !plan.system.declared.images.is_empty();
     let prefers_fuse = plan.disk != DiskKind::Ext4 && acts_on_syncs(plan, kinds);
     plan.nemesis.has_crash_points()
         || (has_images || prefers_fuse) && rashomon_live::check_disk(plan.disk).is_ok()
@@ -177,7 +181,8 @@ fn tracked_roles(plan: &Plan, kinds: &BTreeSet<FaultKind>, has_trace: bool) -> O
     let is_needed = has_trace
         || plan.nemesis.has_message_points()
         || kinds.iter().any(|kind| kind.is_connection() || kind.spec().destroys == DataLoss::Unsynced);
-    let clients = plan.system.has_client_program().then(|| (NodeId::CLIENTS, NodeId::CLIENTS.to_string()));
+    let clients =
+        plan.system.declared.has_client_program.then(|| (NodeId::CLIENTS, NodeId::CLIENTS.to_string()));
     if !is_needed || plan.nodes <= 1 && clients.is_none() || !plan.system.kind.is_program() {
         return None;
     }

@@ -57,8 +57,8 @@ impl Baseline {
         let warm_up_timeout = match kind.external() {
             // The default recovery timeout allows for circuit breakers. None is open before the first fault,
             // so a shorter timeout can report a wrong system file sooner.
-            Some(program) if plan.system.recovery.is_adaptive && !plan.crashes_in_first_start() => {
-                program.start_timeout().max(Recovery::PROGRAM.timeout)
+            Some(_) if plan.system.recovery.is_adaptive && !plan.crashes_in_first_start() => {
+                plan.system.declared.start_timeout.max(Recovery::PROGRAM.timeout)
             }
             _ => recovery_timeout,
         };
@@ -72,7 +72,9 @@ impl Baseline {
             is_open: false,
             signals: SignalBaseline::default(),
             requests: 0,
-            errors: kind.external().map(|program| Errors::new(Expectation::of(program.expected_errors()))),
+            errors: kind
+                .external()
+                .map(|_| Errors::new(Expectation::of(plan.system.declared.expected_errors))),
             has_frozen: false,
             clock,
         }

@@ -205,6 +205,7 @@ impl Interpreter<'_> {
                 start_health_checks(self.world);
             }
             self.reporter.report_wait(self.world, LONG_WAIT);
+            self.reporter.report_stalls(now);
             self.reporter.observer.event(&Event::Tick(now));
             self.reporter.observer.event(&Event::Nodes(NodeStates {
                 running: &self.world.running(),

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use rashomon_core::{NodeId, Time, WorldError};
 use rashomon_nemesis::FaultCommand;
-use rashomon_plan::{ExternalProgram, Nemesis};
+use rashomon_plan::Nemesis;
 use rashomon_results::NoteKind;
 use rashomon_verdict::Failure;
 use rashomon_verdict::thresholds::{MAX_BASELINE_TIME, SAMPLING_TIME};
@@ -77,14 +77,12 @@ impl Interpreter<'_> {
     fn crash_first_starts(&mut self) -> Step<bool> {
         let nodes = self.faults.nodes.clone();
         let roles = self.faults.roles.clone();
-        let may_crash_all = self.policy.system_file.is_none_or(ExternalProgram::can_crash_all_first_starts);
+        let may_crash_all = !self.plan.system.declared.spares_first_starts;
         let mut starts = FirstStarts::new(self.plan, &nodes, &roles, may_crash_all);
         let mut has_crashed = false;
         // After a crash, a node may have to do all the work of a first start.
-        let start = self.policy.system_file.map(ExternalProgram::start_timeout);
-        self.world
-            .supervision()?
-            .set_recovery_timeout(self.baseline.recovery_timeout.max(start.unwrap_or_default()));
+        let start = self.plan.system.declared.start_timeout;
+        self.world.supervision()?.set_recovery_timeout(self.baseline.recovery_timeout.max(start));
         self.faults.collect_points(self.plan, self.world)?;
         let at_most = self.pacing.time_for_first_starts();
         while let Some(crash) = starts.next(self.world.now(), at_most, &mut self.faults.scheduler) {

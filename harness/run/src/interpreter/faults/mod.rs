@@ -17,7 +17,7 @@ use rashomon_core::{
     Roles, Target, Time, World,
 };
 use rashomon_nemesis::{FaultCommand, FaultScheduler, Observation, TrialState, hit, leaves_majority};
-use rashomon_plan::{ExternalProgram, MaxDown, Plan, is_first_start};
+use rashomon_plan::{MaxDown, Plan, is_first_start};
 use rashomon_results::services::ALL;
 use rashomon_results::{ScheduleEntry, Tries, disruption};
 
@@ -84,7 +84,7 @@ impl Faults {
         recorded: Option<Receiver<FaultCommand>>,
     ) -> Faults {
         let system = &plan.system;
-        let sharing = system.kind.external().into_iter().flat_map(ExternalProgram::sharing_services);
+        let sharing = system.declared.sharing_services.iter();
         Faults {
             sharing: sharing.flat_map(|role| roles.nodes(role)).copied().collect(),
             scheduler,

@@ -47,8 +47,13 @@ pub(super) fn learn_reach(run: &mut Interpreter<'_>, program: &dyn ExternalProgr
     }
     notes.insert(0, format!("clients sent {}", described.join(" and ")));
     if run.plan().test_command(TestCommand::Verify).is_none() {
-        let file =
-            program.new_command().map_or_default(|command| format!("write this test with `{command}`, and "));
+        let file = run
+            .plan()
+            .system
+            .declared
+            .new_command
+            .as_ref()
+            .map_or_default(|command| format!("write this test with `{command}`, and "));
         notes.push(format!(
             "this test checked recovery, and no data. To check data, {file}add your own tests as [tests], or a \
              workload such as `records`"

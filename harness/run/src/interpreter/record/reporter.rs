@@ -114,6 +114,14 @@ impl<'a> Reporter<'a> {
         self.observer.event(&Event::Phase(phase));
     }
 
+    /// Says how much time the stalls of the machine have taken until `now`.
+    pub(crate) fn report_stalls(&mut self, now: Time) {
+        if self.clock.measures_stalls() {
+            let stalled = now.since(Time::ZERO).saturating_sub(self.clock.active(Time::ZERO..now));
+            self.observer.event(&Event::Stalled(stalled));
+        }
+    }
+
     /// Says once what the world is waiting for, if that has not changed for this `long`.
     pub(crate) fn report_wait(&mut self, world: &dyn World, long: Duration) {
         let (now, awaited) = (world.now(), world.diagnostics().ok().and_then(Diagnostics::awaited));
@@ -468,7 +476,7 @@ impl<'a> Reporter<'a> {
 
 #[cfg(test)]
 mod tests {
-    use rashomon_plan::{Faults, PlanFile};
+    use rashomon_plan::{PlanFile, Request};
 
     use super::*;
 
@@ -486,7 +494,7 @@ mod tests {
     fn many_violations_of_one_invariant_hide_no_other() {
         crate::register_systems();
         let flags = PlanFile { version: 1, system: Some("raft".to_owned()), ..PlanFile::default() };
-        let plan = Plan::assemble(flags, None, None, Faults::default(), 1).unwrap();
+        let plan = Request::new(flags).resolve_or(1).unwrap();
         let mut shown = Shown(Vec::new());
         let mut reporter = Reporter::new(&plan, &mut shown, ActiveClock::default(), None);
         for invariant in [["same-log"; MAX_KEPT + 1].as_slice(), &["one-leader"; 2]].concat() {
@@ -500,7 +508,7 @@ mod tests {
     fn a_repeated_violation_is_recorded_again_but_shown_once() {
         crate::register_systems();
         let flags = PlanFile { version: 1, system: Some("raft".to_owned()), ..PlanFile::default() };
-        let plan = Plan::assemble(flags, None, None, Faults::default(), 1).unwrap();
+        let plan = Request::new(flags).resolve_or(1).unwrap();
         let mut shown = Shown(Vec::new());
         let mut reporter = Reporter::new(&plan, &mut shown, ActiveClock::default(), None);
         for (invariant, because) in

@@ -5,7 +5,7 @@ use std::sync::atomic::AtomicBool;
 use std::time::Duration;
 
 use rashomon_core::{Class, CustomScenario, MembershipChange, ScenarioStep, Tolerance};
-use rashomon_plan::{Faults, Plan, PlanError};
+use rashomon_plan::{Plan, PlanError, Request, Values};
 use rashomon_results::{Finding, RunVerdict};
 use rashomon_verdict::check::Limits;
 
@@ -19,12 +19,15 @@ const SECOND: Duration = Duration::from_secs(1);
 fn try_plan(system: &str, fields: &str) -> Result<Plan, PlanError> {
     crate::register_systems();
     let text = format!(r#"{{"version": 1, "system": "{system}", "time-limit": "2s", "rate": 50, {fields}}}"#);
-    Plan::assemble(rashomon_plan::parse("plan", &text)?, None, None, Faults::default(), 1)
+    Request::new(rashomon_plan::parse("plan", &text)?).resolve_or(1)
 }
 
 /// A run with only this scenario, whether the system supports it or not.
 fn plan(system: &str, scenario: Scenario, seed: u64) -> Plan {
-    Plan { scenarios: vec![scenario], ..try_plan(system, &format!(r#""seed": {seed}"#)).unwrap() }
+    try_plan(system, &format!(r#""seed": {seed}"#))
+        .unwrap()
+        .changed(|new| new.scenarios = vec![scenario])
+        .unwrap()
 }
 
 fn simulated(source: Source<'_>) -> SimulatedRun {
@@ -36,11 +39,10 @@ fn verdict(plan: &Plan) -> RunVerdict {
 }
 
 /// Asserts that the scenario finds this anomaly within a few seeds, after a change to the plan.
-fn finds(anomaly: &str, system: &str, scenario: Scenario, change: fn(&mut Plan)) {
+fn finds(anomaly: &str, system: &str, scenario: Scenario, change: fn(&mut Values)) {
     let finding = Finding { checker: scenario.name().to_owned(), anomaly: anomaly.to_owned() };
     let is_found = |seed| {
-        let mut plan = plan(system, scenario, seed);
-        change(&mut plan);
+        let plan = plan(system, scenario, seed).changed(change).unwrap();
         finding.among(&verdict(&plan).checkers).next().is_some()
     };
     assert!((0..8).any(is_found), "{system} passes without {finding}");
@@ -83,7 +85,7 @@ fn liveness_shows_a_leader_that_changes() {
 
 #[test]
 fn failovers_show_a_system_that_tolerates_less_than_it_promises() {
-    let boast: fn(&mut Plan) = |plan| {
+    let boast: fn(&mut Values) = |plan| {
         Arc::make_mut(&mut plan.system).tolerates = Some(|setup| Ok(vec![Tolerance::up_to(3, &setup.nodes)]));
     };
     finds("unreadable", "raft", Scenario::Failover, boast);
@@ -93,9 +95,9 @@ fn failovers_show_a_system_that_tolerates_less_than_it_promises() {
 #[test]
 fn decommission_shows_data_that_stays_on_removed_nodes() {
     let loses_data = |seed| {
-        let mut plan = plan("dynamo", Scenario::Decommission, seed);
         // Nodes get no time to hand over their keys.
-        Arc::make_mut(&mut plan.system).settle = Duration::ZERO;
+        let at_once = |plan: &mut Values| Arc::make_mut(&mut plan.system).settle = Duration::ZERO;
+        let plan = plan("dynamo", Scenario::Decommission, seed).changed(at_once).unwrap();
         verdict(&plan).class == Some(Class::Safety)
     };
     assert!((0..20).any(loses_data));
@@ -105,7 +107,7 @@ fn decommission_shows_data_that_stays_on_removed_nodes() {
 fn repeated_faults_count_as_those_of_the_plan() {
     let plan = plan("paxos", Scenario::RepeatedFaults, 1);
     let injected = |plan: &Plan| verdict(plan).coverage.iter().map(|fault| fault.injected).sum::<u64>();
-    assert!(injected(&plan) >= injected(&Plan { scenarios: Vec::new(), ..plan }) + 8);
+    assert!(injected(&plan) >= injected(&plan.changed(|new| new.scenarios = Vec::new()).unwrap()) + 8);
 }
 
 #[test]

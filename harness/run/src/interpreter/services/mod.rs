@@ -12,7 +12,7 @@ use rashomon_core::{
     ActiveClock, FabricKind, FaultId, FaultKind, JobsDone, Link, NodeId, ProcessExit, ReasonKind, Roles,
     Serves, Stalls, TestCommand, Time,
 };
-use rashomon_plan::{ExternalProgram, Plan};
+use rashomon_plan::{Plan, ProgramInfo};
 use rashomon_results::services::Observed;
 use rashomon_results::{Note, NoteKind, UntestedFault};
 use rashomon_verdict::starvation;
@@ -28,12 +28,7 @@ pub(super) struct Services<'a> {
     plan: &'a Plan,
     roles: Roles,
     /// The roles that keep running, if there are several.
-    names: Vec<&'a str>,
-    /// See [`ExternalProgram::dependencies`].
-    dependencies: Vec<(&'a String, &'a String)>,
-    /// See [`ExternalProgram::workers`].
-    workers: BTreeMap<&'a str, bool>,
-    has_jobs: bool,
+    names: &'a [String],
     /// The nodes that may never talk to another, and whose packets all pass the harness.
     maybe_silent: Vec<NodeId>,
     /// The nodes that have answered a request.
@@ -47,14 +42,12 @@ pub(super) struct Services<'a> {
 impl<'a> Services<'a> {
     pub(super) fn new(plan: &'a Plan, nodes: &[NodeId], roles: Roles, clock: ActiveClock) -> Services<'a> {
         let program = plan.system.kind.external();
+        let services = &plan.system.declared.services;
         let counts_packets = program.is_some() && plan.fabric == FabricKind::Tun;
         Services {
             plan,
             roles,
-            names: program.map(ExternalProgram::services).filter(|names| names.len() > 1).unwrap_or_default(),
-            dependencies: program.map_or_default(ExternalProgram::dependencies),
-            workers: program.map_or_default(ExternalProgram::workers),
-            has_jobs: program.is_some_and(ExternalProgram::has_jobs),
+            names: if services.len() > 1 { services } else { &[] },
             maybe_silent: if counts_packets { nodes.to_vec() } else { Vec::new() },
             answering: BTreeSet::new(),
             // The requests of the workload `recovery` may go to different services.
@@ -143,7 +136,7 @@ impl<'a> Services<'a> {
 
     /// For each service, what has been seen so far to depend on it.
     pub(super) fn observed(&self) -> BTreeMap<String, Observed> {
-        self.names.iter().map(|&name| (name.to_owned(), self.observer_of(name))).collect()
+        self.names.iter().map(|name| (name.clone(), self.observer_of(name))).collect()
     }
 
     fn observer_of(&self, service: &str) -> Observed {
@@ -184,7 +177,7 @@ impl<'a> Services<'a> {
     }
 
     fn new_command(&self) -> Option<&str> {
-        self.plan.system.kind.external()?.new_command()
+        self.plan.system.declared.new_command.as_deref()
     }
 
     /// Says which lines would make the test reach the services that it has given up.
@@ -212,7 +205,7 @@ impl<'a> Services<'a> {
         let observed = opened
             .iter()
             .filter_map(|(link, _)| Some((&roles.of(link.from)?.name, &roles.of(link.to)?.name)));
-        let declared = self.dependencies.iter().copied();
+        let declared = self.plan.system.declared.dependencies.iter().map(|(role, earlier)| (role, earlier));
         let is_target = |name: &String| roles.iter().any(|(role, _)| role.faults && role.name == *name);
         let calls = observed.chain(declared).filter(|(from, to)| from != to && is_target(to));
         calls.map(|(from, to)| (from.clone(), to.clone())).collect()
@@ -230,7 +223,7 @@ impl<'a> Services<'a> {
 
     /// What clients have seen of the jobs of a process that has ended. The backlog last shrank at `progress`.
     pub(super) fn jobs_done(&self, exit: &ProcessExit, progress: Option<Time>) -> JobsDone {
-        let Services { roles, workers, .. } = self;
+        let (roles, ProgramInfo { workers, has_jobs, .. }) = (&self.roles, &*self.plan.system.declared);
         let role = roles.of(exit.node).map_or("", |role| role.name.as_str());
         let Some(has_readiness_check) = workers.get(role) else { return JobsDone::No };
         // Without a backlog, only `verify` sees whether jobs get done.
@@ -240,7 +233,7 @@ impl<'a> Services<'a> {
             return JobsDone::No;
         }
         // With only `settle`, or beside another such role, this one may have nothing to do with the workload.
-        let is_needed = self.has_jobs && workers.len() == 1;
+        let is_needed = *has_jobs && workers.len() == 1;
         let has_started = *has_readiness_check || roles.nodes(role).len() == 1;
         if is_needed && has_started && progress > Some(exit.at - exit.ready_for) {
             JobsDone::Yes

@@ -21,7 +21,7 @@ use super::policy::Insight;
 use super::{Completed, Halt, Interpreter, Report, Step};
 use crate::trace::RunTrace;
 use language::{Command, Language, RequestResult, describe};
-pub use language::{Console, Input, no_faults};
+pub use language::{Console, Input};
 
 /// The polling interval while the shell waits for input or for a condition.
 const POLL: Duration = Duration::from_millis(10);

@@ -26,7 +26,10 @@ fn mixed_plans(faults: &str) -> impl Iterator<Item = (&'static WorkloadInfo, Pla
             // A simulated system answers so fast that it would get millions of requests. Bursts of a high
             // rate keep all clients just as busy.
             let mix = if mix.arrivals() == Arrivals::Even { mix } else { mix.with(MixOption::Arrivals, 1) };
-            (workload, Plan { concurrency: 10, ..plan(workload.name, faults, seed).with_mix(mix) })
+            (
+                workload,
+                plan(workload.name, faults, seed).with_mix(mix).changed(|new| new.concurrency = 10).unwrap(),
+            )
         })
     })
 }
@@ -34,7 +37,7 @@ fn mixed_plans(faults: &str) -> impl Iterator<Item = (&'static WorkloadInfo, Pla
 #[test]
 fn a_correct_system_is_valid_under_every_mix() {
     for (workload, plan) in mixed_plans(r#"["kill", "pause"]"#) {
-        let plan = Plan { rate: 200, ..plan };
+        let plan = plan.changed(|new| new.rate = 200).unwrap();
         let verdict = in_wrapped_simulation(&plan, &mut MutantWorld::start(&plan, None));
         let name = format!("{}, seed {}, {}", workload.name, plan.seed, plan.mix);
         let has_decided = verdict.checkers.iter().all(|checker| checker.valid == Validity::Valid);
@@ -52,7 +55,12 @@ fn no_mix_hides_a_mutant() {
             }
             // A mix may make the request that shows a mistake rare, so a survivor gets a run of the usual
             // size.
-            let longer = Plan { time_limit: Duration::from_secs(15), rate: 500, ..plan.clone() };
+            let longer = plan
+                .changed(|new| {
+                    new.time_limit = Duration::from_secs(15);
+                    new.rate = 500;
+                })
+                .unwrap();
             let catches = |plan| {
                 let (verdict, refused) = run(plan, &mutant);
                 is_caught(workload, &refused, &verdict)

@@ -12,7 +12,7 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use rashomon_core::{SystemInfo, Validity};
-use rashomon_plan::{Faults, Plan, System, parse, registry};
+use rashomon_plan::{Plan, Request, System, parse, registry};
 use rashomon_results::RunVerdict;
 use rashomon_run::in_wrapped_simulation;
 use rashomon_workloads::{WorkloadInfo, all, by_name};
@@ -48,7 +48,7 @@ fn plan(workload: &str, faults: &str, seed: u64) -> Plan {
         r#"{{"version": 1, "system": "{name}", "workload": "{workload}", "time-limit": "6s", "rate": 50,
             "concurrency": 6, "scenarios": ["none"], "nemesis": {{"kinds": {faults}, "interval": "1s"}}}}"#
     );
-    Plan::assemble(parse("test", &text).unwrap(), None, None, Faults::default(), seed).unwrap()
+    Request::new(parse("test", &text).unwrap()).resolve_or(seed).unwrap()
 }
 
 /// Runs a mutant. Returns its verdict, and the types of request that it refuses.
@@ -125,7 +125,9 @@ fn a_short_run_sends_the_requests_that_must_be_refused_with_every_seed() {
     let mut errors = Vec::new();
     // Only a program gets a `cas` that fails on purpose. A simulated one fails when it loses a race.
     for workload in all().iter().filter(|workload| workload.name != "register") {
-        let short = |seed| Plan { time_limit: Duration::from_secs(3), ..plan(workload.name, "[]", seed) };
+        let short = |seed| {
+            plan(workload.name, "[]", seed).changed(|new| new.time_limit = Duration::from_secs(3)).unwrap()
+        };
         let is_listed = |mutant: &Mutant| survivors().any(|line| is_listed_in(line, workload.name, mutant));
         let mut trusting = mutants(workload, &plan(workload.name, "[]", 1));
         trusting.retain(|mutant| mutant.mutation == Mutation::Trusts && !is_listed(mutant));

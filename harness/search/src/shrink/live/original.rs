@@ -7,7 +7,7 @@ use std::time::Duration;
 use rashomon_core::{History, Point, Target, Time, Validity};
 use rashomon_plan::replay::{recorded, waited};
 use rashomon_plan::system_files::portable;
-use rashomon_plan::{Environment, Faults, Plan, PlanError, is_first_start};
+use rashomon_plan::{Environment, Plan, PlanError, Request, is_first_start};
 use rashomon_results::{Blame, Ended, Finding, RunFolder, RunVerdict, ScheduleEntry, Status, StoreError};
 use rashomon_run::LOCAL_MACHINE;
 use rashomon_verdict::Facts;
@@ -61,9 +61,8 @@ impl Original {
             folder.schedule().map_err(unreadable)?.ok_or_else(|| wrong("the run has no schedule"))?;
         let (mut file, _) = rashomon_plan::read(&folder.plan_file())?;
         portable::locate(&mut file, &folder.plan_file(), LOCAL_MACHINE)?.into_iter().for_each(note);
-        let faults =
-            Faults { environment: Environment::Processes, machine: LOCAL_MACHINE, ..Faults::default() };
-        let plan = Plan::assemble(file, None, None, faults, 0).map_err(|error| wrong(&error.reason))?;
+        let request = Request::new(file).on(Environment::Processes, LOCAL_MACHINE);
+        let plan = request.resolve_or(0).map_err(|error| wrong(&error.reason))?;
         // The history only decides which faults are tried first.
         let mut original =
             Original::new(plan, &verdict, &schedule.entries, &history(&folder).map_err(unreadable)?)
@@ -153,7 +152,7 @@ impl Original {
             && plan.system.kind.program().is_none_or(|program| program.known.len() == entries);
         let drawn = finding.among(&verdict.checkers).find_map(Blame::of).map(|blame| blame.mix);
         if !verdict.mixes.is_empty() {
-            plan.mixes = plan.mixes.repeating(&verdict.mixes, verdict.totals.start);
+            plan = plan.with_mixes_of(&verdict.mixes, verdict.totals.start);
         }
         let mix = Some(plan.mix.over(drawn.unwrap_or_default()));
         Some(Original {

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use rashomon_core::{Cluster, Disruption, Fault, Link, NodeId, Reconfiguration, Roles, Seed, Shape, Target};
-use rashomon_plan::{Nemesis, Plan, Script, ScriptStep};
+use rashomon_plan::{Nemesis, Plan, PlanError, Script, ScriptStep};
 
 use super::candidate::{Candidate, TimedFault};
 
@@ -106,11 +106,13 @@ impl Layout {
 }
 
 /// `base` with the faults, the time limit, the clients and the mix of a candidate.
-pub(super) fn plan(base: &Plan, candidate: &Candidate) -> Plan {
+pub(super) fn plan(base: &Plan, candidate: &Candidate) -> Result<Plan, PlanError> {
     let steps = super::points::add(Layout::of(base).steps(&candidate.faults), &candidate.faults);
     let nemesis = Nemesis::Script(Script { steps });
     let base = candidate.mix.map_or_else(|| base.clone(), |mix| base.with_mix(mix));
-    Plan { nemesis, time_limit: candidate.end, concurrency: candidate.clients, ..base }
+    base.changed(|plan| {
+        (plan.nemesis, plan.time_limit, plan.concurrency) = (nemesis, candidate.end, candidate.clients)
+    })
 }
 
 /// The same fault on the leader alone, if it names more nodes than that.

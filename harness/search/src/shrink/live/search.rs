@@ -50,24 +50,23 @@ impl<'a> LiveShrinker<'a> {
     }
 
     /// Finds or creates the record of a candidate, and returns its index. Passes propose some plans more than
-    /// once, and the earlier attempts with such a plan still count.
-    fn record(&mut self, candidate: &Candidate) -> usize {
-        let plan = script::plan(self.base, candidate);
+    /// once, and the earlier attempts with such a plan still count. `None` if the plan is not valid.
+    fn record(&mut self, candidate: &Candidate) -> Option<usize> {
+        let plan = script::plan(self.base, candidate).ok()?;
         let is_same = |Record { plan: known, .. }: &Record| {
             known.time_limit == plan.time_limit
                 && known.concurrency == plan.concurrency
                 && (known.mix, &known.mixes) == (plan.mix, &plan.mixes)
                 && known.nemesis == plan.nemesis
         };
-        self.records.iter().position(is_same).unwrap_or_else(|| {
+        Some(self.records.iter().position(is_same).unwrap_or_else(|| {
             self.records.push(Record { plan, tally: Tally::default(), took: Duration::ZERO });
             self.records.len() - 1
-        })
+        }))
     }
 
     pub(super) fn tally(&mut self, candidate: &Candidate) -> Tally {
-        let record = self.record(candidate);
-        self.records[record].tally
+        self.record(candidate).map_or_default(|record| self.records[record].tally)
     }
 
     /// Finds a candidate that reaches the threshold, and reports it as the best one. Earlier candidates run
@@ -78,10 +77,11 @@ impl<'a> LiveShrinker<'a> {
         candidates: &[Candidate],
         threshold: Threshold,
     ) -> Option<usize> {
-        let records: Vec<usize> = candidates.iter().map(|candidate| self.record(candidate)).collect();
+        let with_record = |(position, candidate)| Some((position, self.record(candidate)?));
+        let records: Vec<(usize, usize)> = candidates.iter().enumerate().filter_map(with_record).collect();
         loop {
             let mut batch = Vec::new();
-            for (position, record) in records.iter().enumerate() {
+            for (position, record) in &records {
                 let Record { plan, tally, took } = &self.records[*record];
                 let misses_left = threshold.misses.saturating_sub(tally.misses());
                 let needed = threshold.failures.saturating_sub(tally.failed);
@@ -92,11 +92,11 @@ impl<'a> LiveShrinker<'a> {
                     let batches = self.budget.times.div_ceil(self.budget.jobs) as u32;
                     self.reserve = (*took / tally.runs as u32 * (batches + 1)).min(self.budget.time / 2);
                     self.runner.improved(plan);
-                    return Some(position);
+                    return Some(*position);
                 }
                 // Most candidates never fail. While others are waiting, a new candidate gets only enough runs
                 // to reject it.
-                let is_likely = tally.failed > 0 || position + 1 == records.len();
+                let is_likely = tally.failed > 0 || records.last() == Some(&(*position, *record));
                 batch.extend(repeat_n(*record, if is_likely { needed } else { needed.min(misses_left) }));
             }
             batch.truncate(self.budget.jobs);
@@ -136,7 +136,7 @@ impl<'a> LiveShrinker<'a> {
 
     /// Measures how often the best plan fails, with new runs. One batch runs even if the budget is used up.
     pub(super) fn measure(mut self, best: Option<&Candidate>) -> Reduction {
-        let plan = best.map(|best| script::plan(self.base, best));
+        let plan = best.and_then(|best| script::plan(self.base, best).ok());
         let mut measured = Tally::default();
         while let Some(plan) = &plan
             && measured.runs < self.budget.times

@@ -6,7 +6,7 @@ use rashomon_core::{
     Verdict,
 };
 use rashomon_nemesis::{FaultCommand, FaultScheduler};
-use rashomon_plan::Faults;
+use rashomon_plan::Request;
 use rashomon_results::{Ended, RunVerdict, ScheduleEntry, ScheduleEvent, Totals};
 use serde_json::{from_value, json};
 
@@ -17,7 +17,7 @@ const BUDGET: Budget = Budget { time: Duration::from_hours(9), jobs: 1, tries: 3
 
 fn assembled(file: Value) -> Result<Plan, rashomon_plan::PlanError> {
     crate::register_systems();
-    Plan::assemble(from_value(file).unwrap(), None, None, Faults::default(), 1)
+    Request::new(from_value(file).unwrap()).resolve_or(1)
 }
 
 fn base() -> Plan {
@@ -164,8 +164,13 @@ fn faults_time_and_clients_shrink_and_the_rest_of_the_plan_stays() {
         let result = shrink(&original(), Budget { jobs, ..BUDGET }, &mut runner);
         let plan = result.plan.unwrap();
         assert_eq!(sentence(&plan), "partition the leader for 4 s");
-        let expected =
-            Plan { time_limit: Duration::from_secs(6), concurrency: 3, nemesis: plan.nemesis, ..base() };
+        let expected = base()
+            .changed(|new| {
+                new.time_limit = Duration::from_secs(6);
+                new.concurrency = 3;
+                new.nemesis = plan.nemesis.clone();
+            })
+            .unwrap();
         assert_eq!(runner.best, Some(json!(expected.to_file())));
         assert_eq!((result.measured.failed, result.measured.runs, result.unfinished), (10, 10, false));
         assert_eq!(runner.runs[0].kinds(), [FaultKind::Partition].into(), "the nearest fault comes first");

@@ -6,7 +6,7 @@ use std::sync::atomic::AtomicBool;
 use rashomon_core::Validity;
 use rashomon_plan::{Plan, Schedule};
 use rashomon_report::index;
-use rashomon_results::{RunFolder, Shrunk, Size};
+use rashomon_results::{CommandLine, RunFolder, Shrunk, Size};
 use rashomon_run::progress::NoObserver;
 use rashomon_run::{FinishedRun, RunError, Settings, scheduled_in};
 
@@ -30,7 +30,7 @@ pub fn keep(
     original: FinishedRun,
     schedule: Result<Schedule, NotShrunk>,
     settings: &Settings,
-    replay: impl FnOnce(&Path) -> String,
+    replay: impl FnOnce(&Path) -> CommandLine,
 ) -> Result<Kept, RunError> {
     // Ctrl-C stops the shrinking, but the best result so far is still saved.
     let never = AtomicBool::new(false);

@@ -20,7 +20,7 @@ use std::time::Instant;
 use rashomon_core::{Class, TraceEvent, Validity, Verdict, WorldError};
 use rashomon_plan::Plan;
 use rashomon_plan::schedule::Schedule;
-use rashomon_results::{Finding, Shrunk, Size};
+use rashomon_results::{CommandLine, Finding, Shrunk, Size};
 use rashomon_run::progress::NoObserver;
 use rashomon_run::{SimulatedRun, Source, simulate};
 use rashomon_verdict::check::Limits;
@@ -56,7 +56,7 @@ pub enum NotShrunk {
 /// Shrinks the run of `plan`. `command` repeats that run; `watch` is called before every attempt.
 pub fn shrink(
     plan: &Plan,
-    command: &str,
+    command: &CommandLine,
     effort: &Effort,
     interrupted: &AtomicBool,
     watch: &(dyn Fn(&Progress) + Sync),
@@ -69,7 +69,7 @@ pub fn shrink(
     let mut plan = plan.clone();
     let mut original = run(&plan)?;
     for count in 0..plan.scenarios.len() {
-        let shorter = Plan { scenarios: plan.scenarios[..count].to_vec(), ..plan.clone() };
+        let shorter = plan.with_scenarios(&plan.scenarios[..count]);
         let candidate = run(&shorter)?;
         if Finding::first(&candidate.verdict.checkers) == Finding::first(&original.verdict.checkers) {
             plan = shorter;
@@ -105,7 +105,7 @@ pub fn shrink(
     let shrunk = Shrunk {
         finding,
         seed: plan.seed.0,
-        command: command.to_owned(),
+        command: command.to_string(),
         before: size(&whole, &original),
         after: size(if current.generated { &listed } else { &current }, &description),
         attempts: search.attempts(),

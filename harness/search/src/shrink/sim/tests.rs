@@ -1,12 +1,11 @@
 //! Shrinking as a whole, on seeds that fail.
 
-use std::time::Duration;
-
 use std::sync::LazyLock;
+use std::time::Duration;
 
 use rashomon_core::{Disruption, Fault, FaultKind, NodeId, Target};
 use rashomon_plan::draw::plan_of;
-use rashomon_plan::{DEFAULT_KINDS, Nemesis, PlanFile, Random, RecordedFault, Timed, schedule};
+use rashomon_plan::{DEFAULT_KINDS, Nemesis, PlanFile, Random, RecordedFault, Request, Timed, schedule};
 use rashomon_run::progress::NoObserver;
 
 use super::*;
@@ -41,8 +40,10 @@ static FAILING: LazyLock<(Plan, SimulatedRun)> = LazyLock::new(|| {
 });
 
 /// The result of shrinking [`FAILING`], which takes seconds.
-static SHRUNK: LazyLock<Schedule> =
-    LazyLock::new(|| shrink(&FAILING.0, "again", &EFFORT, &AtomicBool::new(false), &|_| {}).unwrap());
+static SHRUNK: LazyLock<Schedule> = LazyLock::new(|| {
+    shrink(&FAILING.0, &CommandLine::default().with(["again"]), &EFFORT, &AtomicBool::new(false), &|_| {})
+        .unwrap()
+});
 
 fn description(schedule: &Schedule) -> SimulatedRun {
     simulate(Source::Schedule(schedule), Limits::default(), false, &mut NoObserver, &AtomicBool::new(false))
@@ -95,7 +96,9 @@ fn a_shrunk_run_fails_in_the_same_way_every_time() {
 fn the_result_does_not_depend_on_the_number_of_parallel_attempts() {
     let (plan, _) = &*FAILING;
     let alone = Effort { jobs: 1, ..EFFORT };
-    let alone = shrink(plan, "again", &alone, &AtomicBool::new(false), &|_| {}).unwrap();
+    let alone =
+        shrink(plan, &CommandLine::default().with(["again"]), &alone, &AtomicBool::new(false), &|_| {})
+            .unwrap();
     let together = &*SHRUNK;
     assert_eq!(
         (alone.faults(), &alone.ops, &alone.messages),
@@ -137,7 +140,8 @@ fn a_fault_that_does_not_matter_is_left_out() {
 fn a_valid_run_is_not_shrunk() {
     crate::register_systems();
     let plan = plan_of(3, &PlanFile { bugs: Vec::new(), ..flags("retry-not-deduplicated") }).unwrap();
-    let refused = shrink(&plan, "again", &EFFORT, &AtomicBool::new(false), &|_| {});
+    let refused =
+        shrink(&plan, &CommandLine::default().with(["again"]), &EFFORT, &AtomicBool::new(false), &|_| {});
     assert!(matches!(refused, Err(NotShrunk::NotInvalid(_))), "{refused:?}");
 }
 
@@ -145,7 +149,8 @@ fn a_valid_run_is_not_shrunk() {
 fn without_time_there_is_no_result() {
     let (plan, _) = &*FAILING;
     let none = Effort { time: Some(Duration::ZERO), ..EFFORT };
-    let refused = shrink(plan, "again", &none, &AtomicBool::new(false), &|_| {});
+    let refused =
+        shrink(plan, &CommandLine::default().with(["again"]), &none, &AtomicBool::new(false), &|_| {});
     assert!(matches!(refused, Err(NotShrunk::NoTime)), "{refused:?}");
 }
 
@@ -169,16 +174,9 @@ fn a_liveness_violation_is_shrunk_and_its_file_repeats_it() {
     let text = r#"{"version": 1, "system": "lock", "time-limit": "2s", "rate": 50,
         "simulation": {"timing": {"message": {"at-least": "30ms", "at-most": "35ms"}}},
         "scenarios": ["repeated-faults", "liveness"]}"#;
-    let plan = Plan::assemble(
-        rashomon_plan::parse("plan", text).unwrap(),
-        None,
-        None,
-        rashomon_plan::Faults::default(),
-        1,
-    )
-    .unwrap();
+    let plan = Request::new(rashomon_plan::parse("plan", text).unwrap()).resolve_or(1).unwrap();
     let effort = Effort { jobs: 1, ..EFFORT };
-    let schedule = shrink(&plan, "", &effort, &AtomicBool::new(false), &|_| {}).unwrap();
+    let schedule = shrink(&plan, &CommandLine::default(), &effort, &AtomicBool::new(false), &|_| {}).unwrap();
     assert_eq!((schedule.plan.scenarios.len(), schedule.plan.kinds().len()), (1, 0));
     let schedule = rashomon_plan::schedule::parse("shrunk.json", &schedule.to_text()).unwrap();
     let run = simulate(

@@ -18,7 +18,7 @@ use std::time::Duration;
 use rashomon_core::client::Policy;
 use rashomon_core::{NodeId, Recovery, SystemInfo, Validity, Value};
 use rashomon_plan::registry::ExternalChecker;
-use rashomon_plan::{Faults, KindList, Plan, PlanFile, System, SystemKind};
+use rashomon_plan::{KindList, PlanFile, Request, System, SystemKind};
 use rashomon_results::{Note, NoteKind};
 use rashomon_run::{FinishedRun, RunError};
 use rashomon_workloads::WorkloadInfo;
@@ -233,8 +233,8 @@ impl Driver {
             return Err(TestError::Usage(reason.to_owned()));
         }
         let seed = environment::seed()?.unwrap_or(self.seed);
-        let faults = Faults { kinds: Some(KindList::default()), ..Faults::default() };
-        let plan = Plan::assemble_with(Some(Arc::new(self.system)), self.fields, None, None, faults, seed)?;
+        let request = Request::new(self.fields).with_faults(Some(KindList::default()), None);
+        let plan = request.with_system(Some(Arc::new(self.system))).resolve_or(seed)?;
         let policy =
             Policy { deadline: self.timeout, attempt: self.timeout, sessions: false, ..Policy::default() };
         let nodes = NodeId::first(plan.nodes);

@@ -75,8 +75,7 @@ impl Driver {
         }
         let (_, worst) = latest.last_key_value().expect("a sweep has a seed");
         let info = RunInfo { run: None, ..worst.verdict.info.clone() }.timed(begun.elapsed());
-        let planned = sweep.cases.len() as u64;
-        let mut suite = sweep.into_suite("drive", info, Shard::WHOLE, planned);
+        let mut suite = sweep.into_suite("drive", info, Shard::WHOLE);
         // A vacuous run does not end the sweep, so the last run may have another verdict than the sweep.
         let shown = if suite.valid == Validity::Valid { latest.pop_first() } else { latest.pop_last() };
         let (_, shown) = shown.expect("a sweep has a seed");
@@ -95,7 +94,7 @@ impl Driver {
             let panics = Some(PanicWatch::start());
             test(Driver { seed, sweep: Some(sender), panics, ..self.clone() }, seed)
         };
-        let command = self.test.settings(seed).command;
+        let command = self.test.settings(seed).command.to_string();
         match catch_unwind(AssertUnwindSafe(|| seeded(Seed(seed), run))) {
             Ok(Ok(_)) => {}
             Ok(Err(TestError::Run(reason))) => {

@@ -23,7 +23,7 @@ use rashomon_core::{
     Instrumentation, Kind, Link, Op, Outcome, Problem, Stall, StallSource, Stalls, TestCommand, TestFailure,
     Usage, UserTests, Value, WorldError,
 };
-use rashomon_plan::Faults as FaultFlags;
+use rashomon_plan::Request;
 use rashomon_results::ScheduleEvent::{self, Healed, Injected, Intent};
 use rashomon_results::measurement::{Metric, Reading};
 use rashomon_results::{Ended, ScheduleEntry, StoreError};
@@ -223,7 +223,7 @@ impl Sink for Memory {
 pub(super) fn plan(text: &str) -> Plan {
     crate::register_systems();
     let file = rashomon_plan::parse("test", text).unwrap();
-    Plan::assemble(file, None, None, FaultFlags::default(), 1).unwrap()
+    Request::new(file).resolve_or(1).unwrap()
 }
 
 const CALM: &str = r#"{"version":1,"system":"raft","time-limit":"2s","rate":200,"nemesis":{"kinds":[]}}"#;
@@ -368,14 +368,14 @@ fn a_process_sends_back_the_last_context_that_it_got_for_a_key() {
 
 #[test]
 fn recorded_faults_count_from_the_moment_at_which_clients_begin() {
-    let mut plan = plan(r#"{"version":1,"system":"raft","time-limit":"5s","rate":20}"#);
+    let plan = plan(r#"{"version":1,"system":"raft","time-limit":"5s","rate":20}"#);
     let faults = |plan: &Plan, start: Duration| {
         let mut world = FakeWorld::new(|_, call| Some((MS, reply(call))));
         world.now = Time::ZERO + start;
         rashomon_plan::replay::recorded(&interpret(plan, &mut world, vec![]).1.schedule)
     };
     let first = faults(&plan, Duration::ZERO);
-    plan.nemesis = rashomon_plan::Nemesis::Recorded(first.clone());
+    let plan = plan.changed(|plan| plan.nemesis = rashomon_plan::Nemesis::Recorded(first.clone())).unwrap();
     assert_eq!(faults(&plan, MS * 3000)[0].at, first[0].at + MS * 3000);
 }
 
@@ -716,8 +716,9 @@ fn a_slow_recovery_is_a_violation_even_if_the_system_is_healthy_at_the_end() {
 fn a_slow_first_start_lengthens_only_a_default_recovery_timeout() {
     let text = r#"{"version":1,"system":"raft","black-box":true,"time-limit":"2s","rate":10,"nemesis":{"kinds":[]}}"#;
     let fails = |is_adaptive| {
-        let mut plan = plan(text);
-        Arc::make_mut(&mut plan.system).recovery.is_adaptive = is_adaptive;
+        let plan = plan(text)
+            .changed(|plan| Arc::make_mut(&mut plan.system).recovery.is_adaptive = is_adaptive)
+            .unwrap();
         let mut world = FakeWorld::new(|now, call| {
             let is_down = (MS * 41_000..MS * 100_000).contains(&now.since(Time::ZERO));
             Some((MS, if is_down { Outcome::Fail("refused".into()) } else { reply(call) }))

@@ -147,7 +147,7 @@ fn the_latest_fault_wins() {
 fn verdict(plan: &str) -> rashomon_results::RunVerdict {
     crate::register_systems();
     let file = rashomon_plan::parse("plan", plan).unwrap();
-    let plan = rashomon_plan::Plan::assemble(file, None, None, rashomon_plan::Faults::default(), 1).unwrap();
+    let plan = rashomon_plan::Request::new(file).resolve_or(1).unwrap();
     let never = std::sync::atomic::AtomicBool::new(false);
     crate::in_memory(&plan, rashomon_verdict::check::Limits::default(), &never).unwrap()
 }

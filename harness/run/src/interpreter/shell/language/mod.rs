@@ -11,7 +11,7 @@ mod output;
 use std::collections::BTreeSet;
 
 use rashomon_core::{FaultKind, NodeNames};
-use rashomon_plan::{Nemesis, Plan, registry};
+use rashomon_plan::{Plan, registry};
 use rashomon_workloads::Syntax;
 
 pub(crate) use command::{Command, Destination, Request};
@@ -65,7 +65,7 @@ pub(crate) struct Language {
 impl Language {
     pub(crate) fn of(plan: &Plan) -> Language {
         let requests = match plan.custom_workload() {
-            Some(workload) => workload.syntax(),
+            Some(workload) => workload.syntax.clone(),
             None => {
                 Syntax::of(&registry::workload(&plan.workload).expect("a plan names a workload that exists"))
             }
@@ -77,9 +77,4 @@ impl Language {
             names: plan.system.names(),
         }
     }
-}
-
-/// The nemesis of a plan for a shell, which injects nothing by itself.
-pub fn no_faults() -> Nemesis {
-    Nemesis::Recorded(Vec::new())
 }

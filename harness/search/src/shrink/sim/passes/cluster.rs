@@ -15,13 +15,20 @@ use super::faults::with_disruption;
 pub(super) fn smaller(search: &Shrinker<'_>, whole: &Schedule, current: Schedule) -> Schedule {
     let nodes = current.plan.nodes;
     for left in [3, 4].into_iter().filter(|left| *left < nodes) {
-        let groups = subsets(nodes, left);
-        let faults = current.faults().to_vec();
-        let candidate = |number: usize| {
-            let plan = Plan { time_limit: whole.plan.time_limit, nodes: left, ..whole.plan.clone() };
-            within(&Schedule { plan, ..whole.clone() }.with_faults(faults.clone()), &groups[number])
+        let with_plan = |group: Vec<NodeId>| {
+            let nemesis = Nemesis::Recorded(faults_within(current.faults(), &new_names(&group)));
+            Some((whole.plan.changed(|plan| (plan.nodes, plan.nemesis) = (left, nemesis)).ok()?, group))
         };
-        if let Some(number) = search.first(groups.len(), &candidate) {
+        let plans: Vec<(Plan, Vec<NodeId>)> =
+            subsets(nodes, left).into_iter().filter_map(with_plan).collect();
+        let candidate = |number: usize| {
+            let (plan, group) = &plans[number];
+            let names = new_names(group);
+            let home = |node: NodeId| names.get(&node).copied().unwrap_or(NodeId(node.0 % left + 1));
+            let ops = whole.ops.iter().map(|op| ScheduledOp { node: home(op.node), ..op.clone() }).collect();
+            Schedule { plan: plan.clone(), ops, ..whole.clone() }
+        };
+        if let Some(number) = search.first(plans.len(), &candidate) {
             return candidate(number);
         }
     }
@@ -47,12 +54,16 @@ fn subsets(nodes: u16, left: u16) -> Vec<Vec<NodeId>> {
     chosen
 }
 
-/// The schedule for only these nodes, renumbered from 1.
-fn within(current: &Schedule, nodes: &[NodeId]) -> Schedule {
+/// Renumbers these nodes from 1.
+fn new_names(nodes: &[NodeId]) -> BTreeMap<NodeId, NodeId> {
     let numbers = nodes.iter().copied().zip(NodeId::first(nodes.len() as u16));
-    let names: BTreeMap<NodeId, NodeId> = numbers.chain([(NodeId::CLIENTS, NodeId::CLIENTS)]).collect();
+    numbers.chain([(NodeId::CLIENTS, NodeId::CLIENTS)]).collect()
+}
+
+/// The faults of only the nodes that have new `names`.
+fn faults_within(faults: &[RecordedFault], names: &BTreeMap<NodeId, NodeId>) -> Vec<RecordedFault> {
     let renamed = |link: &Link| Some(Link { from: *names.get(&link.from)?, to: *names.get(&link.to)? });
-    let faults = current.faults().iter().filter_map(|fault| {
+    let faults = faults.iter().filter_map(|fault| {
         let disruption = match &fault.disruption {
             Disruption::Links { kind, links, rule } => {
                 let links: Vec<Link> = links.iter().filter_map(renamed).collect();
@@ -73,11 +84,7 @@ fn within(current: &Schedule, nodes: &[NodeId]) -> Schedule {
         }?;
         Some(with_disruption(fault, disruption))
     });
-    let faults: Vec<RecordedFault> = faults.collect();
-    let home = |node: NodeId| names.get(&node).copied().unwrap_or(NodeId(node.0 % nodes.len() as u16 + 1));
-    let ops = current.ops.iter().map(|op| ScheduledOp { node: home(op.node), ..op.clone() }).collect();
-    let plan = Plan { nodes: nodes.len() as u16, nemesis: Nemesis::Recorded(faults), ..current.plan.clone() };
-    Schedule { plan, ops, ..current.clone() }
+    faults.collect()
 }
 
 /// Merges clients, and numbers the rest from 0, as long as the run still fails.

@@ -7,12 +7,13 @@
 
 use std::time::Duration;
 
+use rashomon_core::Scenario;
 use rashomon_core::generator::Mix;
 use rashomon_plan::schedule::Schedule;
-use rashomon_plan::{Nemesis, Plan, RecordedFault};
+use rashomon_plan::{Nemesis, RecordedFault, Values};
 
 use super::super::search::Shrinker;
-use super::{faults, fewer_faults, up_to};
+use super::{faults, fewer_faults};
 use crate::shrink::minimize::minimize;
 
 /// The lowest rate that is tried, in operations per second. Below it, a scenario would see too few
@@ -28,12 +29,12 @@ pub(in crate::shrink::sim) fn all(
 ) -> Schedule {
     // Try to replace the random faults with the recorded ones. If the failure then disappears, for example
     // because a scenario needs further random faults, the faults stay random.
-    let recorded = up_to(&current.with_faults(injected.to_vec()), current.plan.time_limit);
+    let recorded = current.with_faults(injected.to_vec()).up_to(current.plan.time_limit);
     current = first(search, current, &[recorded]);
     loop {
         let before = current.to_text();
         search.step("scenarios", &current);
-        let with = |scenarios| Schedule::generated(Plan { scenarios, ..current.plan.clone() });
+        let with = |scenarios: Vec<Scenario>| Schedule::generated(current.plan.with_scenarios(&scenarios));
         let left = minimize(current.plan.scenarios.clone(), &|count, left| {
             search.first(count, &|number| with(left(number)))
         });
@@ -72,24 +73,21 @@ fn smaller(current: &Schedule) -> Vec<Schedule> {
             [Mix::default()].into_iter().chain(fewer).map(|mix| Schedule::generated(plan.with_mix(mix))),
         );
     }
+    let changed = |change: &dyn Fn(&mut Values)| plan.changed(change).ok().map(Schedule::generated);
     for eighths in [1, 2, 4, 6] {
         let time_limit = Duration::from_millis((plan.time_limit * eighths / 8).as_millis() as u64);
         let rate = plan.rate / 8 * eighths;
         let concurrency = plan.concurrency * eighths as usize / 8;
         if time_limit >= MIN_TIME {
-            all.push(match plan.nemesis {
-                Nemesis::Recorded(_) => up_to(current, time_limit),
-                Nemesis::Random(_) | Nemesis::Script(_) => {
-                    Schedule::generated(Plan { time_limit, ..plan.clone() })
-                }
+            all.extend(match plan.nemesis {
+                Nemesis::Recorded(_) => Some(current.up_to(time_limit)),
+                Nemesis::Random(_) | Nemesis::Script(_) => changed(&|plan| plan.time_limit = time_limit),
             });
         }
         if rate >= MIN_RATE {
-            all.push(Schedule::generated(Plan { rate, ..plan.clone() }));
+            all.extend(changed(&|plan| plan.rate = rate));
         }
-        if concurrency > 0 {
-            all.push(Schedule::generated(Plan { concurrency, ..plan.clone() }));
-        }
+        all.extend(changed(&|plan| plan.concurrency = concurrency));
     }
     all
 }

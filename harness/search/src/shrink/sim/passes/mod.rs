@@ -16,7 +16,6 @@ use std::time::Duration;
 
 use rashomon_core::Time;
 use rashomon_plan::schedule::{Schedule, ScheduledOp};
-use rashomon_plan::{Plan, RecordedFault};
 
 use super::search::Shrinker;
 use crate::shrink::minimize::minimize;
@@ -74,23 +73,11 @@ fn cut(search: &Shrinker<'_>, current: Schedule) -> Schedule {
         .map(|margin| found.since(Time::ZERO) + *margin)
         .filter(|limit| *limit < current.plan.time_limit)
         .collect();
-    let shorter = |number: usize| up_to(&current, limits[number]);
+    let shorter = |number: usize| current.up_to(limits[number]);
     match search.first(limits.len(), &shorter) {
         Some(number) => shorter(number),
         None => current,
     }
-}
-
-/// The schedule with only the faults and operations that begin before `limit`.
-fn up_to(current: &Schedule, limit: Duration) -> Schedule {
-    let begun = current.faults().iter().filter(|fault| fault.at < limit);
-    // A fault that would end later is healed at the end.
-    let faults = begun
-        .map(|fault| RecordedFault { until: fault.until.filter(|until| *until < limit), ..fault.clone() });
-    let ops = current.ops.iter().filter(|op| op.at < limit).cloned().collect();
-    let shorter =
-        Schedule { plan: Plan { time_limit: limit, ..current.plan.clone() }, ops, ..current.clone() };
-    shorter.with_faults(faults.collect())
 }
 
 fn fewer_faults(search: &Shrinker<'_>, current: &Schedule) -> Schedule {
