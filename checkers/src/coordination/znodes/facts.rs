@@ -4,8 +4,9 @@ use std::collections::BTreeMap;
 
 use rashomon_core::Kind;
 
-use super::call::{Answer, Call, Session};
+use super::call::{Answer, Call};
 use crate::findings::Findings;
+use crate::sort::OrderBy;
 
 /// What an operation proves about a path.
 #[derive(Clone, Copy, Debug)]
@@ -13,6 +14,14 @@ struct State<'c> {
     /// The value and version of the node, if there is one.
     node: Option<(i64, u64)>,
     call: &'c Call,
+}
+
+/// A write whose outcome is unknown.
+#[derive(Clone, Copy, Debug)]
+struct Doubt<'c> {
+    write: &'c Call,
+    /// Of this write and the earlier ones of its path, the one whose session ends last.
+    longest: &'c Call,
 }
 
 /// The facts that a history proves.
@@ -24,8 +33,8 @@ pub(super) struct Facts<'c> {
     absences: BTreeMap<(&'c str, u64), &'c Call>,
     /// The write of each value.
     writers: BTreeMap<i64, &'c Call>,
-    /// The writes of each path whose outcome is unknown.
-    doubts: BTreeMap<&'c str, Vec<&'c Call>>,
+    /// The writes of each path whose outcome is unknown, in the order of their invocations.
+    doubts: BTreeMap<&'c str, Vec<Doubt<'c>>>,
     /// The highest zxid in an answer to each session.
     alive: BTreeMap<u64, u64>,
     /// The zxid at which each session had certainly ended.
@@ -34,7 +43,7 @@ pub(super) struct Facts<'c> {
 
 impl<'c> Facts<'c> {
     pub(super) fn new(calls: &'c [Call]) -> Facts<'c> {
-        let mut facts = Facts::default();
+        let (mut facts, mut doubts) = (Facts::default(), Vec::new());
         for call in calls {
             let Call { op, asked, answer, .. } = call;
             if let (Some(former), Some(answer)) = (asked.former, answer) {
@@ -54,14 +63,27 @@ impl<'c> Facts<'c> {
                 continue;
             }
             let Some(answer) = answer else {
-                facts.doubts.entry(&asked.path).or_default().push(call);
+                doubts.push(call);
                 continue;
             };
             let node = asked.value.map(|value| (value, answer.version.unwrap_or_default()));
             let path = answer.path.as_deref().unwrap_or(&asked.path);
             facts.paths.entry(path).or_default().insert(answer.zxid, State { node, call });
         }
+        doubts.order_by(|write| write.index());
+        for write in doubts {
+            let earlier = facts.doubts.get(write.asked.path.as_str()).and_then(|doubts| doubts.last());
+            let earlier =
+                earlier.map(|doubt| doubt.longest).filter(|other| facts.end(other) >= facts.end(write));
+            let doubt = Doubt { write, longest: earlier.unwrap_or(write) };
+            facts.doubts.entry(&write.asked.path).or_default().push(doubt);
+        }
         facts
+    }
+
+    /// The zxid at which the session of a call had certainly ended, or else the highest one.
+    fn end(&self, call: &Call) -> u64 {
+        call.asked.client.and_then(|session| self.ended.get(&session.id)).map_or(u64::MAX, |(end, _)| *end)
     }
 
     /// The last state of a path that is known up to a zxid.
@@ -73,11 +95,13 @@ impl<'c> Facts<'c> {
     /// `call`. Such a write follows the last zxid that its client saw, and precedes the end of its session.
     fn is_indeterminate(&self, path: &str, since: u64, call: &Call) -> bool {
         let to = call.answer.as_ref().map_or(u64::MAX, |answer| answer.zxid);
-        let fits = |session: Session| {
-            session.zxid < to && self.ended.get(&session.id).is_none_or(|(end, _)| since < *end)
+        let fits = |write: &Call| {
+            since < self.end(write) && write.asked.client.is_none_or(|session| session.zxid < to)
         };
-        let mut doubts = self.doubts.get(path).into_iter().flatten();
-        doubts.any(|write| write.index() < call.op.completed() && write.asked.client.is_none_or(fits))
+        let doubts = self.doubts.get(path).map_or_default(Vec::as_slice);
+        let begun = &doubts[..doubts.partition_point(|doubt| doubt.write.index() < call.op.completed())];
+        let mut open = begun.iter().rev().take_while(|doubt| since < self.end(doubt.longest));
+        open.any(|doubt| fits(doubt.longest) || fits(doubt.write))
     }
 
     /// The first change of a path with a zxid in `since + 1..=to`.
