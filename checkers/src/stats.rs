@@ -99,9 +99,9 @@ impl Counts {
             .iter()
             .filter(|(_, count)| count.ok == count.refused)
             .map(|(f, Count { refused, fail, info, .. })| match refused {
-                0 => format!("vacuous: `{f}` never succeeded ({fail} fail, {info} info)"),
+                0 => format!("too little tested: `{f}` never succeeded ({fail} fail, {info} info)"),
                 _ => {
-                    format!("vacuous: `{f}` always answered `false` ({refused} ok, {fail} fail, {info} info)")
+                    format!("too little tested: `{f}` always answered `false` ({refused} ok, {fail} fail, {info} info)")
                 }
             })
             .collect();
@@ -342,7 +342,7 @@ mod tests {
         let history = history("0 invoke read\n0 ok read\n1 invoke cas [1,2]\n1 fail cas [1,2]");
         let verdict = Stats.check(&history, &Budget::unlimited());
         assert_eq!(verdict.valid, Validity::Unknown);
-        assert_eq!(verdict.unknown, ["vacuous: `cas` never succeeded (1 fail, 0 info)"]);
+        assert_eq!(verdict.unknown, ["too little tested: `cas` never succeeded (1 fail, 0 info)"]);
     }
 
     #[test]

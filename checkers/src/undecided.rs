@@ -12,7 +12,7 @@ pub(crate) struct Undecided {
 
 impl Undecided {
     pub(crate) fn vacuous(reason: &str) -> Undecided {
-        Undecided { cause: Some(Cause::Vacuous), text: format!("vacuous: {reason}") }
+        Undecided { cause: Some(Cause::Vacuous), text: format!("too little tested: {reason}") }
     }
 
     pub(crate) fn out_of_time() -> Undecided {

@@ -227,7 +227,7 @@ fn an_unsupported_operation_makes_the_verdict_unknown() {
 fn a_history_without_successful_operations_is_unknown() {
     let verdict = register("0 invoke write 1\n0 info write 1\n1 invoke read\n1 fail read");
     assert_eq!(verdict.valid, Validity::Unknown);
-    assert_eq!(verdict.unknown, ["vacuous: no operation succeeded"]);
+    assert_eq!(verdict.unknown, ["too little tested: no operation succeeded"]);
 }
 
 #[test]

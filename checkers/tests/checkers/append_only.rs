@@ -26,7 +26,7 @@ fn final_read(values: &str) -> String {
 fn flushed_values_stay_in_their_place() {
     let appended = append(0, 0, 7) + &append(1, 1, 8);
     assert_valid(APPEND_ONLY, &(appended.clone() + "0 invoke close\n0 ok close\n" + &final_read("[7,8]")));
-    assert_unknown(APPEND_ONLY, &appended, "vacuous: no read began after a value was flushed");
+    assert_unknown(APPEND_ONLY, &appended, "too little tested: no read began after a value was flushed");
     assert_respects_budget(APPEND_ONLY, &(appended.clone() + &read("[7,8]")));
     let verdict = assert_invalid(
         APPEND_ONLY,

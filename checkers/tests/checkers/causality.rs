@@ -84,7 +84,7 @@ fn impossible_reads_of_keys() {
 #[test]
 fn long_forks_are_unknown_where_reads_cannot_show_them() {
     let one = read(2, "[[\"r\",1,1],[\"r\",2,null]]");
-    assert_unknown(FORK, TWO_WRITES, "vacuous: no read shows");
+    assert_unknown(FORK, TWO_WRITES, "too little tested: no read shows");
     assert_unknown(FORK, &format!("{TWO_WRITES}{TWO_WRITES}"), "op 4: the key 1 was written before, in op 0");
     assert_unknown(
         FORK,
@@ -128,7 +128,7 @@ fn causal_reverse() {
     assert_unknown(
         REVERSE,
         "0 invoke write 1\n1 invoke write 2\n0 ok write 1\n1 ok write 2\n2 invoke read\n2 ok read [2]",
-        "vacuous: 2 writes, 1 reads",
+        "too little tested: 2 writes, 1 reads",
     );
 }
 
@@ -218,7 +218,7 @@ fn a_link_must_be_the_last_position() {
 
 #[test]
 fn sessions_without_values_are_unknown() {
-    assert_unknown(CAUSAL, &session(&["write 1", "read -> null"]), "vacuous: 1 keys, 0 reads");
+    assert_unknown(CAUSAL, &session(&["write 1", "read -> null"]), "too little tested: 1 keys, 0 reads");
     assert_unknown(
         CAUSAL,
         "0 invoke write 1\n1 invoke read\n0 ok write 1\n1 ok read 1",

@@ -49,7 +49,7 @@ fn members_process_every_message_once() {
     // The last messages may still be processed, and what a refused commit processed has no effect.
     let refused = commit(3, 0, 1).replace("ok commit", "fail commit");
     assert_valid(GROUP, &(sent.clone() + &refused + &commit(1, 0, 1)));
-    assert_unknown(GROUP, &(sent.clone() + &refused), "vacuous: no message was processed");
+    assert_unknown(GROUP, &(sent.clone() + &refused), "too little tested: no message was processed");
     assert_respects_budget(GROUP, &sent);
 }
 

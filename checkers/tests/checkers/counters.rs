@@ -50,8 +50,12 @@ fn an_add_without_a_known_outcome_may_happen_at_any_later_time() {
 
 #[test]
 fn untested_counters_and_malformed_operations_are_unknown() {
-    assert_unknown(COUNTER, "0 invoke add 2\n0 ok add 2", "vacuous: no read succeeded");
-    assert_unknown(BOTH, "0 invoke add 2\n0 ok add 2\n1 invoke read\n1 ok read 2", "vacuous: no final read");
+    assert_unknown(COUNTER, "0 invoke add 2\n0 ok add 2", "too little tested: no read succeeded");
+    assert_unknown(
+        BOTH,
+        "0 invoke add 2\n0 ok add 2\n1 invoke read\n1 ok read 2",
+        "too little tested: no final read",
+    );
     assert_unknown(COUNTER, "0 invoke add 0.5\n0 ok add 0.5", "op 0: an add takes a whole number, not 0.5");
     assert_unknown(
         COUNTER,

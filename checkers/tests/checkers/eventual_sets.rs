@@ -96,9 +96,9 @@ fn resurrected_element() {
 #[test]
 fn histories_without_final_reads_are_unknown() {
     let text = "0 invoke add 1\n0 ok add 1\n0 invoke read\n0 ok read []";
-    assert_unknown(SET, text, "vacuous: no final read succeeded");
+    assert_unknown(SET, text, "too little tested: no final read succeeded");
     let empty = "0 invoke add 1\n0 info add 1\n1 invoke read \"final\"\n1 ok read []";
-    assert_unknown(SET, empty, "vacuous: no final read shows an element");
+    assert_unknown(SET, empty, "too little tested: no final read shows an element");
     assert_unknown(SET, "0 invoke remove 1\n0 ok remove 1", "op 0: a set has no operation `remove`");
     for checker in [SET, BROADCAST] {
         assert_respects_budget(checker, "0 invoke read\n0 ok read [1,2,3]");

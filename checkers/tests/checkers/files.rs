@@ -28,7 +28,7 @@ fn serial_writes_are_defined() {
     let written = write(0, 0, 3, 7) + &write(1, 2, 2, 8);
     let verdict = assert_valid(FILES, &(written.clone() + &final_read("[7,7,8,8]")));
     assert_eq!(verdict.stats["undefined_regions"].as_u64(), Some(0));
-    assert_unknown(FILES, &written, "vacuous: the final reads show nothing");
+    assert_unknown(FILES, &written, "too little tested: the final reads show nothing");
     assert_respects_budget(FILES, &written);
     let because =
         "7 was written to block 0 (op 0) and acknowledged, but at the end the block contains nothing";

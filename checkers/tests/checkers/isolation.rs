@@ -417,8 +417,8 @@ fn an_append_may_be_read_before_it_is_invoked() {
 #[test]
 fn a_history_that_cannot_be_checked_is_unknown_with_a_reason() {
     for (text, reason) in [
-        ("0 fail x+1", "vacuous: no transaction succeeded"),
-        ("0 ok x+1", "vacuous: no transaction that succeeded read anything"),
+        ("0 fail x+1", "too little tested: no transaction succeeded"),
+        ("0 ok x+1", "too little tested: no transaction that succeeded read anything"),
         (
             "0 ok x+1\n1 ok x+1 x=1",
             "event 1: 1 is appended to key x a second time, but values must be unique per key",

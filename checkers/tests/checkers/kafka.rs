@@ -207,7 +207,7 @@ fn cycles_of_transactions() {
 
 #[test]
 fn logs_without_polls_or_with_invalid_operations_are_unknown() {
-    assert_unknown(KAFKA, &send(0, "0", 7), "vacuous: no message was polled");
+    assert_unknown(KAFKA, &send(0, "0", 7), "too little tested: no message was polled");
     assert_unknown(
         KAFKA,
         &(send(0, "0", 7) + &send(0, "1", 7)),

@@ -146,8 +146,12 @@ fn malformed_operations_and_untested_queues_are_unknown() {
     assert_unknown(UNORDERED, "0 invoke push 1\n0 ok push 1", "op 0: a queue has no operation `push`");
     assert_unknown(UNORDERED, "0 invoke enqueue\n0 ok enqueue", "op 0: nil cannot be enqueued");
     assert_unknown(TOTAL, "0 invoke drain\n0 ok drain 3", "op 0: a drain returns a list");
-    assert_unknown(UNORDERED, "0 invoke enqueue 1\n0 ok enqueue 1", "vacuous: no element was dequeued");
-    assert_unknown(TOTAL, "0 invoke drain\n0 ok drain []", "vacuous: no enqueue was acknowledged");
+    assert_unknown(
+        UNORDERED,
+        "0 invoke enqueue 1\n0 ok enqueue 1",
+        "too little tested: no element was dequeued",
+    );
+    assert_unknown(TOTAL, "0 invoke drain\n0 ok drain []", "too little tested: no enqueue was acknowledged");
     for checker in [UNORDERED, TOTAL] {
         assert_respects_budget(checker, TWO_IN);
     }

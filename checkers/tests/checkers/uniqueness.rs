@@ -36,7 +36,11 @@ fn duplicate_id() {
 
 #[test]
 fn untested_generators_and_malformed_operations_are_unknown() {
-    assert_unknown(IDS, "0 invoke generate\n0 ok generate 1", "vacuous: 1 ids requested, 1 generated");
+    assert_unknown(
+        IDS,
+        "0 invoke generate\n0 ok generate 1",
+        "too little tested: 1 ids requested, 1 generated",
+    );
     assert_unknown(IDS, "0 invoke generate\n0 ok generate", "op 1: a generate that ended ok returned no id");
     assert_unknown(IDS, "0 invoke read\n0 ok read 1", "op 0: a generator of ids has no operation `read`");
     assert_respects_budget(IDS, "0 invoke generate\n0 ok generate 1");
@@ -50,7 +54,7 @@ fn a_reply_repeats_its_request() {
     let wrong = "0 invoke echo 1\n1 invoke echo 2\n0 ok echo 2\n1 ok echo 2";
     let verdict = assert_invalid(ECHO, wrong, &[("wrong-echo", &[0, 2])]);
     assert_eq!(verdict.anomalies[0].because, "op 0 sent 1 and received 2 back");
-    assert_unknown(ECHO, "0 invoke echo 1\n0 fail echo 1", "vacuous: no request was answered");
+    assert_unknown(ECHO, "0 invoke echo 1\n0 fail echo 1", "too little tested: no request was answered");
     assert_unknown(ECHO, "0 invoke read\n0 ok read 1", "op 0: an echo service has no operation `read`");
     assert_respects_budget(ECHO, "0 invoke echo 1\n0 ok echo 1");
 }
@@ -79,7 +83,11 @@ fn predicate_anti_dependency_cycle() {
 
 #[test]
 fn untested_keys_and_malformed_inserts_are_unknown() {
-    assert_unknown(ADYA, "0 invoke insert [1,null] key=a\n0 ok insert [1,null] key=a", "vacuous: 1 keys");
+    assert_unknown(
+        ADYA,
+        "0 invoke insert [1,null] key=a\n0 ok insert [1,null] key=a",
+        "too little tested: 1 keys",
+    );
     assert_unknown(ADYA, "0 invoke insert [1,2] key=a\n0 ok insert [1,2] key=a", "op 0: an insert has a key");
     assert_unknown(ADYA, "0 invoke insert [1,null]\n0 ok insert [1,null]", "op 0: an insert has a key");
     assert_unknown(ADYA, "0 invoke read\n0 ok read", "op 0: unknown operation `read`");

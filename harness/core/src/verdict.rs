@@ -173,7 +173,10 @@ impl Verdict {
 
     /// A verdict on a history in which too little happened.
     pub fn vacuous(checker: impl Into<String>, reason: &str) -> Verdict {
-        Verdict { cause: Some(Cause::Vacuous), ..Verdict::unknown(checker, format!("vacuous: {reason}")) }
+        Verdict {
+            cause: Some(Cause::Vacuous),
+            ..Verdict::unknown(checker, format!("too little tested: {reason}"))
+        }
     }
 
     /// A verdict with at least one violation.

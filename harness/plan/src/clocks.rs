@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
-use crate::request::layers::{Layers, Sourced};
+use crate::layers::{Layers, Sourced};
 use crate::{Nemesis, Plan};
 
 /// A scheduled time counts as kept if the real one differs by at most this.

@@ -2,7 +2,7 @@
 
 use rashomon_core::{FaultKind, RuledOut, Setup, Value};
 
-use crate::request::layers::{Place, Table};
+use crate::layers::{Place, Table};
 use crate::support::{Cause, Reach};
 use crate::{Nemesis, Plan, PlanError, Script, ScriptStep, SystemKind};
 

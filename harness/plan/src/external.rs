@@ -13,7 +13,7 @@ use rashomon_core::{FaultKind, TestCommand};
 use rashomon_results::{Note, UsedImage};
 use rashomon_workloads::Syntax;
 
-use crate::request::layers::Layer;
+use crate::layers::Layer;
 use crate::{KnownEntry, PlanError};
 
 /// What a system file declares. The default describes a system without one.

@@ -5,6 +5,7 @@
 //! the `plan.json` of any run is a plan file.
 
 mod file;
+mod layers;
 mod request;
 mod plan;
 
@@ -52,6 +53,7 @@ pub use file::{
 pub use input::Input;
 pub use kinds::{DEFAULT_KINDS, KindList, KindListError, parse_kinds};
 pub use known::{KnownEntry, stored_pattern};
+pub use layers::{LAYERS, LayerKind};
 pub use learned::{Learned, Reaction};
 pub use machine::Machine;
 pub use measure::Measure;
@@ -60,7 +62,7 @@ pub use nemesis::{Nemesis, ProbeMatch, RecordedFault, Script, ScriptStep};
 pub use plan::{Plan, Values};
 pub use points::{LONG_ROUND, is_first_start, is_removal, round_name};
 pub use random::{AdaptiveOptions, MaxDown, Pacing, Random, Timed};
-pub use request::{Demands, LAYERS, LayerKind, Mode, Request};
+pub use request::{Demands, Mode, Request};
 pub use schedule::Schedule;
 pub use system::{System, SystemKind};
 pub use timetable::{SLOW_BEFORE_POWER_OFF, Timetable};

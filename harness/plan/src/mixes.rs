@@ -13,7 +13,7 @@ use rashomon_workloads::ValuesPerReply;
 use serde::{Deserialize, Serialize};
 
 use crate::derives::JsonSchema;
-use crate::request::layers::{Layers, Origin, Sourced};
+use crate::layers::{Layers, Origin, Sourced};
 use crate::{Mode, Plan, PlanError, System};
 
 /// The default number of operations per second.

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use rashomon_core::{Fault, FaultId, FaultKind, MessageRole, NodePhase, Point, Target};
 
-use crate::check::Mistake;
+use crate::file::Mistake;
 use crate::support::Cluster;
 use crate::{Nemesis, Plan, ScriptStep, System, SystemKind};
 

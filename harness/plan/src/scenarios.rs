@@ -2,7 +2,7 @@
 
 use rashomon_core::{Scenario, unknown_of};
 
-use crate::request::layers::{Layers, Sourced};
+use crate::layers::{Layers, Sourced};
 use crate::{Plan, PlanError, System};
 
 /// When a scenario runs.

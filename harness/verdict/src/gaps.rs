@@ -57,7 +57,7 @@ pub(super) fn report(record: &Record, rules: &Rules, found: &mut Conclusions) {
 }
 
 fn vacuous(reason: &str) -> Problem {
-    Problem::new(Cause::Vacuous, format!("vacuous: {reason}"))
+    Problem::new(Cause::Vacuous, format!("too little tested: {reason}"))
 }
 
 /// Shows the errors before the first fault. With more than expected, the run is not just vacuous: searches

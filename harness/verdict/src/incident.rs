@@ -151,7 +151,7 @@ impl fmt::Display for Incident {
                 write!(f, "{node} does not read its input fast enough, and so misses messages")
             }
             Incident::StarvedMeasurement { limit, found } => {
-                write!(f, "{found} was measured on a starved machine, so it does not pass `{limit}`")
+                write!(f, "{found} was measured on a busy machine, so it does not pass `{limit}`")
             }
             Incident::StalledBaseline => write!(
                 f,
@@ -256,30 +256,40 @@ impl fmt::Display for Incident {
                  {symptom}. That is a bug, unless only the connection of its holder can release a lock"
             ),
             Incident::EndedByMissingWork => {
-                write!(f, "vacuous: the faults ended early, since some acknowledged work did not appear")
+                write!(
+                    f,
+                    "too little tested: the faults ended early, since some acknowledged work did not appear"
+                )
             }
             Incident::TestsUnobserved => {
-                write!(f, "vacuous: only the tun network shows whether the commands of [tests] reach a node")
+                write!(
+                    f,
+                    "too little tested: only the tun network shows whether the commands of [tests] reach a node"
+                )
             }
-            Incident::LoadUnanswered => write!(f, "vacuous: `load` got no reply from any node; see load.log"),
+            Incident::LoadUnanswered => {
+                write!(f, "too little tested: `load` got no reply from any node; see load.log")
+            }
             Incident::DataOutside { node, file } => write!(
                 f,
                 "vacuous: no power failure could lose data, since {node} writes to {file:.200}. Move that file \
                  into {{dir}}, or leave out `power-off`"
             ),
-            Incident::NeverFired { step } => write!(f, "vacuous: {step}"),
+            Incident::NeverFired { step } => write!(f, "too little tested: {step}"),
             Incident::NoTimeForFaults { seconds } => {
                 write!(
                     f,
-                    "vacuous: the --budget had no time for a fault; the run took {seconds} s without one"
+                    "too little tested: the --budget had no time for a fault; the run took {seconds} s without one"
                 )
             }
             Incident::ScenarioCutShort { name } => {
-                write!(f, "vacuous: the workload ended before the scenario {name} did")
+                write!(f, "too little tested: the workload ended before the scenario {name} did")
             }
-            Incident::ScenarioWithoutOperations => write!(f, "vacuous: no operation began during a scenario"),
+            Incident::ScenarioWithoutOperations => {
+                write!(f, "too little tested: no operation began during a scenario")
+            }
             Incident::FailoverWithoutReads => {
-                write!(f, "vacuous: a failover needs final reads, and the workload has none")
+                write!(f, "too little tested: a failover needs final reads, and the workload has none")
             }
             Incident::NotHealed { error } | Incident::ScriptFailed { error } => write!(f, "{error}"),
         }

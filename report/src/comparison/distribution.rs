@@ -38,7 +38,7 @@ pub(crate) fn standalone(comparison: &Comparison, row: &Row<'_>) -> String {
     let mut legend: Vec<(String, String)> =
         systems.iter().map(|(system, _)| (colour(comparison, system), format!("● {system}"))).collect();
     if row.cells.iter().any(|cell| cell.starved) {
-        legend.push((String::new(), "* measured on a starved machine".to_owned()));
+        legend.push((String::new(), "* measured on a busy machine".to_owned()));
     }
     let title_lines = wrap(&title, MAX_TITLE);
     let top = LINE * (title_lines.len() + 1) as f64;

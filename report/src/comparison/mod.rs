@@ -199,7 +199,7 @@ fn runs(comparison: &Comparison) -> Markup {
                         td {
                             @if let Some(report) = &run.report { a href={ "./" (report) } { (run.valid) } } @else { (run.valid) }
                             @if !run.complete { ", incomplete" }
-                            @if run.starved { ", starved" }
+                            @if run.starved { ", on a busy machine" }
                         }
                         @for metric in metrics {
                             td.number { @if let Some(reading) = run.measurement.readings.get(&metric) { (metric.show(*reading)) } }

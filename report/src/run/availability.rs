@@ -167,7 +167,7 @@ pub(crate) fn section(parts: &Parts<'_>, spans: &[FaultSpan], operations: &Opera
                         }
                     }
                     @for (name, text) in &measurement.labels { div { dt { (name) } dd { (text) } } }
-                    @if measurement.starved { div { dt { "machine" } dd { "starved, so times are unreliable" } } }
+                    @if measurement.starved { div { dt { "machine" } dd { "too busy, so times are unreliable" } } }
                 }
             }
             @if spans.is_empty() { p.empty { "No fault is on record." } }

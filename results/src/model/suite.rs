@@ -638,10 +638,10 @@ mod tests {
             "n1 crashed: no",
             "not recovered after 3 s: n1 n2",
             "not recovered after 4 s: n5",
-            "vacuous: kill",
+            "too little tested: kill",
         ];
         let cases = problems.map(|problem| {
-            let cause = if problem == "vacuous: kill" { Cause::Vacuous } else { Cause::Starved };
+            let cause = if problem == "too little tested: kill" { Cause::Vacuous } else { Cause::Starved };
             let (problems, totals) =
                 (vec![rashomon_core::Problem::new(cause, problem)], crate::Totals::default());
             Case::new("", &RunVerdict::new(Vec::new(), Vec::new(), problems, totals, crate::Ended::TimeLimit))

@@ -81,6 +81,9 @@ impl TrialResult {
     }
 }
 
+/// Stands before a [`tally`], and says what a trial is.
+pub const LABEL: &str = "trials (a fault and its recovery): ";
+
 /// Counts the results: `1 passed, 1 failed; 12 not run (--keep-going runs them)`. `None` without trials.
 pub fn tally<'a>(trials: impl IntoIterator<Item = &'a TrialResult>) -> Option<String> {
     let trials: Vec<&TrialResult> = trials.into_iter().collect();

@@ -9,10 +9,12 @@ use crate::model::services::LEGEND;
 use crate::model::systems::Grid;
 use crate::model::{assertions, trials};
 use crate::text::describe;
-use crate::{Baseline, Case, Status, Suite};
+use crate::{Baseline, Case, Status, Suite, counted};
 
 /// Maximum number of cases listed: a job page has little room, and the worst come first.
 const CASES: usize = 100;
+/// The cases that have found nothing are listed only if there are at most this many.
+const FEW_CASES: usize = 5;
 /// Maximum size of a block of code in bytes. Trackers and job pages limit the size of a text.
 pub const MAX_BLOCK: usize = 20_000;
 
@@ -51,7 +53,7 @@ pub fn render(suite: &Suite) -> String {
         };
     }
     let tally =
-        trials::tally(suite.cases.iter().flat_map(|case| &case.trials)).map(|text| ("trials: ", text));
+        trials::tally(suite.cases.iter().flat_map(|case| &case.trials)).map(|text| (trials::LABEL, text));
     let notes = suite.notes.iter().filter(|note| note.kind.is_in_summary(suite.status));
     let gaps =
         [suite.remarks(), services.gaps(), suite.untested(|fault| fault.partial || !fault.possible)].concat();
@@ -65,12 +67,18 @@ pub fn render(suite: &Suite) -> String {
             let _ = writeln!(page, "- {}", text(&line));
         }
     }
-    if !suite.cases.is_empty() {
+    // Any sweep has some seeds that test too little. They matter only if they make it unknown.
+    let is_routine =
+        |case: &Case| case.status == Status::Valid || case.vacuous && suite.status != Status::Unknown;
+    let routine = suite.cases.iter().filter(|case| is_routine(case)).count();
+    let listed = if routine > FEW_CASES { suite.cases.len() - routine } else { suite.cases.len() }.min(CASES);
+    if listed > 0 {
         page.push_str(
             "\n| result | case | what was found | time | repeat it with |\n|---|---|---|---|---|\n",
         );
     }
-    for case in suite.worst_first().into_iter().take(CASES) {
+    let is_listed = |case: &&Case| routine <= FEW_CASES || !is_routine(case);
+    for case in suite.worst_first().into_iter().filter(is_listed).take(listed) {
         let _ = writeln!(
             page,
             "| {} | {} | {} | {} | {} |",
@@ -85,8 +93,13 @@ pub fn render(suite: &Suite) -> String {
             case.info.again().map_or_default(code).replace('|', "\\|")
         );
     }
-    if suite.cases.len() > CASES {
-        let _ = writeln!(page, "\nand {} more", suite.cases.len() - CASES);
+    if listed < suite.cases.len() {
+        let again = suite.info.again().map_or_default(|command| format!(" {} repeats all.", code(command)));
+        let _ = writeln!(
+            page,
+            "\nNot listed: {}.{again}",
+            counted((suite.cases.len() - listed) as u64, "case", "cases")
+        );
     }
     page.push('\n');
     page
@@ -211,6 +224,18 @@ mod tests {
         assert_eq!(block("text", "````\n# \x1b"), "`````text\n````\n# \\u{1b}\n`````");
         assert_eq!(code("echo '`a`'"), "`` echo '`a`' ``");
         assert_eq!(text("# &lt; ~~$1$~~ #2"), "\\# &amp;lt; \\~\\~\\$1\\$\\~\\~ #2");
+    }
+
+    #[test]
+    fn many_valid_cases_are_only_counted() {
+        let case = |valid| Case::plain("seed".to_owned(), valid, String::new(), RunInfo::default());
+        let info = RunInfo { command: Some("rashomon sim raft".to_owned()), ..RunInfo::default() };
+        let page = |cases| render(&Suite::new("sim raft", info.clone(), 100, cases, vec![]));
+        let mut cases = vec![case(Validity::Valid); 100];
+        let green = page(cases.clone());
+        assert!(!green.contains('|') && green.contains("100 cases. `rashomon sim raft` repeats"), "{green}");
+        cases[7] = case(Validity::Invalid);
+        assert_eq!(page(cases).lines().filter(|line| line.starts_with("| ")).count(), 2);
     }
 
     #[test]

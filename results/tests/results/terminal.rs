@@ -51,7 +51,7 @@ fn an_unknown_run() {
     coverage.push(Coverage::new(FaultKind::Restart));
     let problems = vec![
         Problem::new(Cause::Harness, "n3 crashed: exit status 101; its last line: thread 'main' panicked"),
-        Problem::new(Cause::Vacuous, "vacuous: restart was requested and never injected"),
+        Problem::new(Cause::Vacuous, "too little tested: restart was requested and never injected"),
         Problem::new(Cause::Interrupted, "interrupted before its end"),
     ];
     let verdict = RunVerdict::new(checkers, coverage, problems, sample.verdict.totals, Ended::Interrupted);
@@ -97,8 +97,10 @@ fn every_fault_of_a_shrunk_run_is_needed() {
     let sample = sample(Wanted::default());
     let mut verdict = sample.verdict.clone();
     verdict.coverage[0].took_effect = 0;
-    verdict.problems =
-        vec![Problem::new(Cause::Vacuous, "vacuous: partition was injected once and never took effect")];
+    verdict.problems = vec![Problem::new(
+        Cause::Vacuous,
+        "too little tested: partition was injected once and never took effect",
+    )];
     let shrunk = |unfinished| Shrunk {
         finding: Finding { checker: "linearizable".into(), anomaly: "stale-read".into() },
         seed: 1,

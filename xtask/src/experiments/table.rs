@@ -215,7 +215,7 @@ impl<'a> Table<'a> {
             table.extend(["\n", difference, "\n"]);
         }
         if self.rows.iter().flat_map(|(row, _)| &row.cells).any(|cell| cell.starved) {
-            table += "\n\\* Measured on a starved machine.\n";
+            table += "\n\\* Measured on a busy machine.\n";
         }
         table
     }

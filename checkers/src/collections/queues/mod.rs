@@ -197,7 +197,7 @@ impl Decide for TotalQueue {
         let dequeued = sum(|element| element.dequeues.len());
         let recovered: usize = elements().map(Element::recovered).sum();
         if acknowledged == 0 {
-            unknown.push("vacuous: no enqueue was acknowledged".to_owned());
+            unknown.push("too little tested: no enqueue was acknowledged".to_owned());
         }
         let facts = format!(
             "{acknowledged} enqueues acknowledged, {dequeued} elements dequeued, {recovered} of them recovered, {duplicated} \

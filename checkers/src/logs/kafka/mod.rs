@@ -130,7 +130,7 @@ impl Recorder for KafkaRecorder {
         let (sent, polled) = (count(Transactions::sends), count(Transactions::polls));
         let mut unknown = Vec::new();
         if polled == 0 {
-            unknown.push("vacuous: no message was polled".to_owned());
+            unknown.push("too little tested: no message was polled".to_owned());
         }
         if possibly_lost > 0 {
             unknown.push(format!(

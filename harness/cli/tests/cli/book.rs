@@ -170,6 +170,7 @@ fn the_reference_lists_the_layers_of_a_plan() {
 fn the_reference_lists_every_tolerance() {
     let mut faults =
         BTreeMap::from([(ToleranceRule::RestartPolicy, Vec::new()), (ToleranceRule::Starvation, Vec::new())]);
+    faults.extend([(ToleranceRule::LateExit, Vec::new()), (ToleranceRule::HeavyMix, Vec::new())]);
     faults.insert(ToleranceRule::FailedHeal, vec!["those of the system file".to_owned()]);
     for kind in FaultKind::builtin() {
         for tolerance in kind.spec().tolerances {

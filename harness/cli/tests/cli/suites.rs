@@ -48,7 +48,7 @@ fn a_family_skips_the_systems_without_the_workload_and_expects_redlock_to_fail()
 fn a_named_system_is_never_skipped_and_one_must_be_left() {
     let folder = tempfile::tempdir().unwrap();
     for (arguments, error) in [
-        ("sim services echo --workload lock", "echo: command line: unknown workload `lock`"),
+        ("sim services echo --workload lock", "echo: --workload: unknown workload `lock`"),
         ("test consensus --workload lock", "no system is left"),
         ("explore raft paxso", "did you mean `paxos`?"),
         ("explore --all --budget 20s --jobs 1", "for each system in turn"),

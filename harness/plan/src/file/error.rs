@@ -2,6 +2,9 @@
 
 use thiserror::Error;
 
+/// Why a nemesis is wrong: the token by which its line in a plan file is found, and the reason.
+pub(crate) type Mistake = (String, String);
+
 /// An error in a plan.
 #[derive(Clone, Debug, PartialEq, Eq, Error)]
 #[error("{origin}{}: {reason}", line.map_or_default(|line| format!(":{line}")))]

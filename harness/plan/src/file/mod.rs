@@ -12,6 +12,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::derives::{Args, JsonSchema};
 use crate::{MaxDown, Mixes, Nemesis};
+pub(crate) use error::Mistake;
 pub use error::{PlanError, plain};
 pub(crate) use parse::{MAX_PLAN_BYTES, line_of, upgrade};
 pub use parse::{parse, parse_time, read, read_with_names, resolve_names};

@@ -4,8 +4,8 @@ use rashomon_core::Unit;
 use rashomon_sim::Timing;
 
 use super::Mode;
-use super::layers::Layers;
 use crate::draw::{Feature, Profile, with_extremes};
+use crate::layers::Layers;
 use crate::scenarios::AskedScenarios;
 use crate::{Nemesis, PlanFile, Simulation, System, mixes, support};
 

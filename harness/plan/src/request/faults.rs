@@ -5,8 +5,8 @@ use std::time::Duration;
 use rashomon_core::{FaultKind, Map, NodeId, Roles, Seed, Value};
 
 use super::Mode;
-use super::layers::{Layers, Sourced};
 use crate::kinds::default_kinds;
+use crate::layers::{Layers, Sourced};
 use crate::support::Cluster;
 use crate::{
     AdaptiveOptions, DEFAULT_KINDS, KindList, LEAST_LATE, LONG_ROUND, Nemesis, Pacing, PlanError, Random,

@@ -1,6 +1,5 @@
 //! What a user asks for, before it is checked.
 
-pub(crate) mod layers;
 pub(crate) mod resolve;
 
 mod demands;
@@ -16,10 +15,9 @@ mod tests;
 use std::sync::Arc;
 use std::time::Duration;
 
+use crate::layers::{Layer, LayerKind, Layers, Place};
 use crate::{Environment, KindList, Machine, Nemesis, Plan, PlanError, PlanFile, System};
 pub use demands::Demands;
-pub use layers::{LAYERS, LayerKind};
-use layers::{Layer, Layers, Place};
 
 /// What decides the values that a request leaves open.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]

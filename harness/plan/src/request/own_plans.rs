@@ -2,9 +2,9 @@
 
 use rashomon_core::{FoundIn, unknown_of};
 
-use super::layers::{Layer, Layers, Place, Sourced};
-use super::{LayerKind, Mode};
-use crate::{PlanError, PlanFile, System, parse};
+use super::Mode;
+use crate::layers::{Layer, Layers, Place, Sourced};
+use crate::{LayerKind, PlanError, PlanFile, System, parse};
 
 pub(super) fn add(layers: &mut Layers, system: &System, mode: Mode) -> Result<(), PlanError> {
     for layer in of_bugs(layers, system, mode)? {

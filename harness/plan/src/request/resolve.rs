@@ -5,14 +5,14 @@ use std::sync::Arc;
 use rashomon_checkers::isolation::Level;
 use rashomon_core::{Map, RuledOut, Seed, Value, unknown_of};
 
-use super::layers::{Layer, Layers, Place, Sourced, Table, values};
 use super::world::World;
-use super::{LayerKind, Mode, Request, drawn, faults, own_plans};
+use super::{Mode, Request, drawn, faults, own_plans};
+use crate::layers::{Layer, Layers, Place, Sourced, Table, values};
 use crate::scenarios::{self, AskedScenarios};
 use crate::support::Cluster;
 use crate::{
-    Clocks, Input, Measure, Mixes, Nemesis, Plan, PlanError, PlanFile, System, Values, check, draw, input,
-    mixes,
+    Clocks, Input, LayerKind, Measure, Mixes, Nemesis, Plan, PlanError, PlanFile, System, Values, check,
+    draw, input, mixes,
 };
 
 impl Request {

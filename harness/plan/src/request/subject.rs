@@ -6,9 +6,9 @@ use std::sync::Arc;
 
 use rashomon_core::Seed;
 
-use super::layers::{Layer, Layers, Place, Sourced, values};
-use super::{LayerKind, Mode, Request};
-use crate::{PlanError, PlanFile, System, mixes, registry, secrets};
+use super::{Mode, Request};
+use crate::layers::{Layer, Layers, Place, Sourced, values};
+use crate::{LayerKind, PlanError, PlanFile, System, mixes, registry, secrets};
 
 impl Request {
     /// The installed system for a seed, and the layers of the user.

@@ -6,8 +6,8 @@ use rashomon_core::{DiskKind, FabricKind, FaultKind};
 use rashomon_results::UntestedFault;
 
 use super::Request;
-use super::layers::{Layers, Sourced};
 use crate::capabilities::Capabilities;
+use crate::layers::{Layers, Sourced};
 use crate::support::{Cause, Cluster, Reach};
 use crate::{Environment, Nemesis, Plan, PlanError, System};
 

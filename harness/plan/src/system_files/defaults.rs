@@ -10,7 +10,7 @@ use serde_json::json;
 
 use super::schema::WITHOUT_DEFAULT;
 use crate::external::Defaults;
-use crate::request::layers::{Layer, Place};
+use crate::layers::{Layer, Place};
 use crate::{LayerKind, PlanError, PlanFile, parse_kinds, plain};
 
 impl From<ProgramError> for PlanError {

@@ -95,13 +95,14 @@ fn has_untested_fault(outcome: &Outcome) -> bool {
 
 /// Whether no compare-and-set of a run has guessed the value, at a rate with which it sends only a few.
 fn has_unlucky_cas(outcome: &Outcome) -> bool {
-    outcome.plan.rate <= 5 && outcome.runs.iter().any(|run| run.verdict.summary.contains("vacuous: `cas` "))
+    outcome.plan.rate <= 5
+        && outcome.runs.iter().any(|run| run.verdict.summary.contains("too little tested: `cas` "))
 }
 
 /// Whether the first burst has made a program refuse requests for most of the time until the first fault.
 fn has_shed_most_load(program: &Program, outcome: &Outcome) -> bool {
     !program.traits.sheds_load.is_zero()
-        && outcome.runs.iter().any(|run| run.verdict.summary.contains("vacuous: only "))
+        && outcome.runs.iter().any(|run| run.verdict.summary.contains("too little tested: only "))
 }
 
 /// Whether the verdict is unknown because a share of errors was neither clearly the same as before nor

@@ -38,7 +38,8 @@ use signature::Signature;
 
 /// The anomaly name for any failure that disappeared in a control run without one particular fault.
 const NO_RECOVERY: &str = "no-recovery";
-const CUT_SHORT: &str = "vacuous: a known failure ended the run before its final reads under faults";
+const CUT_SHORT: &str =
+    "too little tested: a known failure ended the run before its final reads under faults";
 
 /// Access to the files and the checkers of a finished run.
 pub(crate) trait Evidence {

@@ -21,8 +21,8 @@ fn plan(info: &SystemInfo) -> Plan {
 fn with_faults(random: Random) -> Plan {
     plan(&SYSTEM)
         .changed(|new| {
+            Arc::make_mut(&mut new.system).roles[0].operational_faults.clone_from(&random.kinds);
             new.nemesis = Nemesis::Random(random);
-            new.scenarios = Vec::new();
         })
         .unwrap()
 }

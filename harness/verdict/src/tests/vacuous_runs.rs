@@ -8,8 +8,8 @@ use super::*;
 use crate::recovery::Tally;
 use crate::rules::InvariantInfo;
 
-const NEVER_INJECTED: &str = "vacuous: membership was requested and never injected";
-const NO_EFFECT: &str = "vacuous: membership was injected once and never took effect";
+const NEVER_INJECTED: &str = "too little tested: membership was requested and never injected";
+const NO_EFFECT: &str = "too little tested: membership was injected once and never took effect";
 
 /// A run with these kinds of fault. The numbers say how often each was injected and took effect.
 fn injected(ended: Ended, kinds: &[(FaultKind, u64, u64)]) -> Record {
@@ -36,7 +36,10 @@ fn one_in_20_operations_and_one_in_20_writes_must_be_executed() {
         (work(50, 1_000), work(5, 101), Some("only 5 of 101 writes succeeded")),
     ] {
         let verdict = verdict(Record { operations, writes, ..record(&[], None) }, None);
-        assert_eq!(problems(&verdict), Vec::from_iter(expected.map(|text| format!("vacuous: {text}"))));
+        assert_eq!(
+            problems(&verdict),
+            Vec::from_iter(expected.map(|text| format!("too little tested: {text}")))
+        );
         assert_eq!(verdict.is_vacuous(), expected.is_some());
     }
 }
@@ -67,13 +70,13 @@ fn each_shortcoming_makes_a_run_unknown_and_is_named() {
         ..fine()
     };
     for (run, summary) in [
-        (Record::default(), "vacuous: the history is empty"),
+        (Record::default(), "too little tested: the history is empty"),
         (
             Record { totals: Totals { ok: 0, ..fine().totals }, ..fine() },
-            "vacuous: none of 100 ops succeeded",
+            "too little tested: none of 100 ops succeeded",
         ),
-        (with_stops(0), "vacuous: stop was requested and never injected"),
-        (with_stops(2), "vacuous: stop was injected 2 times and never took effect"),
+        (with_stops(0), "too little tested: stop was requested and never injected"),
+        (with_stops(2), "too little tested: stop was injected 2 times and never took effect"),
         (Record { ended: Ended::Interrupted, ..fine() }, "interrupted before its end"),
         (Record { ended: Ended::Failed, ..fine() }, "the harness failed before the end"),
         (Record { ended: Ended::Violation, ..fine() }, "a violation that ended the run was not confirmed"),
@@ -81,7 +84,7 @@ fn each_shortcoming_makes_a_run_unknown_and_is_named() {
         let verdict = decide(vec![Verdict::valid("set", "")], run, Guarantees::default(), None);
         assert_eq!((verdict.valid, verdict.summary.as_str()), (Unknown, summary));
     }
-    assert_eq!(decide(Vec::new(), fine(), PROGRAM, None).summary, "vacuous: no checker ran");
+    assert_eq!(decide(Vec::new(), fine(), PROGRAM, None).summary, "too little tested: no checker ran");
 }
 
 #[test]
@@ -160,7 +163,7 @@ fn more_time_would_not_help_a_custom_fault_whose_command_fails() {
 
 #[test]
 fn a_budget_that_stalls_have_used_up_must_not_leave_out_a_fault() {
-    let busy = "vacuous: the machine was so busy that not all faults fitted into the --budget";
+    let busy = "too little tested: the machine was so busy that not all faults fitted into the --budget";
     for (mut run, percent, expected) in [
         (without_membership(Ended::Budget, 0), 49, &[][..]),
         (without_membership(Ended::Budget, 0), 50, &[busy, NEVER_INJECTED]),
@@ -210,7 +213,8 @@ fn a_slow_disk_needs_no_effect_if_a_power_failure_has_one() {
 
 #[test]
 fn a_shell_needs_one_request_and_no_effective_fault() {
-    for (executed, expected) in [(1, &[][..]), (0, &["vacuous: no request of the shell succeeded"])] {
+    for (executed, expected) in [(1, &[][..]), (0, &["too little tested: no request of the shell succeeded"])]
+    {
         let run = Record { operations: work(executed, 100), ..without_membership(Ended::Shell, 1) };
         assert_eq!(problems(&verdict(run, None)), expected);
     }
@@ -222,9 +226,9 @@ fn a_run_needs_operations_unless_it_checks_only_invariants() {
     for (has_clients, checked, skipped, expected) in [
         (false, 1, 0, &[][..]),
         (false, 1, 1, &[]),
-        (false, 0, 1, &["vacuous: the run has no clients, and it skipped every invariant"]),
-        (true, 1, 0, &["vacuous: the history is empty"]),
-        (true, 0, 1, &["vacuous: the history is empty"]),
+        (false, 0, 1, &["too little tested: the run has no clients, and it skipped every invariant"]),
+        (true, 1, 0, &["too little tested: the history is empty"]),
+        (true, 0, 1, &["too little tested: the history is empty"]),
     ] {
         let rules = Rules {
             has_clients,

@@ -165,7 +165,7 @@ impl Comparison {
         let starved = self.runs.iter().filter(|run| run.starved).count();
         if starved > 0 {
             remarks.push(format!(
-                "The machine was starved in {starved} of {} runs. Their numbers have a *, are not compared, and pass \
+                "The machine was too busy in {starved} of {} runs. Their numbers have a *, are not compared, and pass \
                  no limit. Stop other work, and measure again.",
                 self.runs.len()
             ));

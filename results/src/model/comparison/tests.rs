@@ -82,7 +82,7 @@ fn only_comparable_cells_mark_a_difference() {
     for part in [
         "| hops | 1 | 2 ↑ | 3 \\* | 4 | - | 5 |",
         "| level | strict |",
-        "starved in 5 of 30",
+        "too busy in 5 of 30",
         "busy did not keep the planned times in 5 of 5 runs",
         "lasted 3 s instead of 1 s",
         "bank for own",
@@ -181,7 +181,7 @@ fn a_starved_baseline_shows_no_change_and_claims_no_equality() {
     let mut earlier = night(&[10.0, 11.0, 12.0, 13.0, 14.0], 0);
     earlier.runs[2].starved = true;
     let answer = with_baseline(night(&[30.0; 5], 0), &earlier).answer();
-    assert!(answer[0].ends_with("which may be noise: the machine was starved."), "{answer:?}");
+    assert!(answer[0].ends_with("which may be noise: the machine was too busy."), "{answer:?}");
 }
 
 #[test]

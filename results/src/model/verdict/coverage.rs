@@ -50,7 +50,7 @@ impl Coverage {
             1 => "was injected once and never took effect".to_owned(),
             count => format!("was injected {count} times and never took effect"),
         };
-        Problem::new(Cause::Vacuous, format!("vacuous: {} {text}", self.kind))
+        Problem::new(Cause::Vacuous, format!("too little tested: {} {text}", self.kind))
     }
 
     /// Describes the total effect of all injections.

@@ -128,7 +128,7 @@ impl Page {
                 self.bullet("it arose ", &blame.window());
             }
             if !blame.mix.is_empty() {
-                self.bullet("mix     ", &blame.mix.to_string());
+                self.bullet("clients ", &blame.mix.to_string());
             }
             for call in blame.held_calls().take(MAX_HELD_CALLS) {
                 self.bullet("held    ", &call);

@@ -159,7 +159,7 @@ impl Page {
         let faults = verdict.coverage.iter().filter(|fault| fault.took_effect > 0 || is_minimal(shown));
         let faults: Vec<&str> = faults.map(|fault| fault.kind.name()).collect();
         if let Some(tally) = trials::tally(&verdict.trials) {
-            self.bullet("trials: ", &tally);
+            self.bullet(trials::LABEL, &tally);
         } else if !faults.is_empty() && !self.is_verbose {
             self.bullet("faults: ", &faults.join(", "));
         }

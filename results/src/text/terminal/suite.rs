@@ -39,7 +39,7 @@ pub fn render_suite(suite: &Suite, example: Option<&Shown<'_>>, style: Style) ->
     }
     page.blank();
     if let Some(tally) = trials::tally(suite.cases.iter().flat_map(|case| &case.trials)) {
-        page.bullet("trials: ", &tally);
+        page.bullet(trials::LABEL, &tally);
     }
     // The grid shows the other faults.
     let untested = suite.untested(|fault| style.verbose || fault.partial || !fault.possible);

@@ -32,7 +32,8 @@ pub(super) struct Monitor {
 
 impl Monitor {
     pub(super) fn boot(setup: &Setup, config: Config, records: Vec<Record>) -> Result<Monitor, BootError> {
-        let map = ClusterMap::restore(config.clone(), &records);
+        let map = ClusterMap::restore(config, &records);
+        let config = &map.config;
         let records = records
             .into_iter()
             .filter_map(|record| if let Record::Paxos(record) = record { Some(record) } else { None });

@@ -245,7 +245,7 @@ impl Planned {
             size: size(column, &plan),
             has_fixed_target: treatment.has_fixed_target,
         };
-        Ok(Planned { condition, command, plan, facts })
+        Ok(Planned { condition, plan, command, facts })
     }
 }
 

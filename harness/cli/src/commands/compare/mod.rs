@@ -155,7 +155,7 @@ fn execute_all(
                 .and_then(|measurement| measurement.readings.get(&Metric::Outage));
             let outage = outage.map_or_default(|outage| format!(", outage {}", Metric::Outage.show(*outage)));
             let is_starved = verdict.measurement.as_ref().is_some_and(|measurement| measurement.starved);
-            let outage = if is_starved { outage + ", on a starved machine" } else { outage };
+            let outage = if is_starved { outage + ", on a busy machine" } else { outage };
             let number = comparison.runs.len() + 1;
             bar.suspend(|| errln!("{number}{total}  {name}: {}{outage}", verdict.valid));
         }

@@ -1,7 +1,6 @@
 //! Runs against real processes.
 
 use std::collections::BTreeSet;
-use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::{Duration, Instant, SystemTime};
 
@@ -91,14 +90,11 @@ pub(super) fn run(
             if let Host::Virtual(host) = &settings.host {
                 return host.start(plan);
             }
-            let program = match &plan.system.kind {
-                SystemKind::Program { program, .. } => Some(Arc::clone(program)),
-                _ => None,
-            };
-            let program = program.as_ref();
-            let system = match &plan.system.kind {
-                SystemKind::Reference(system) | SystemKind::ReferenceAsBlackBox(system) => Some(system),
-                SystemKind::Program { .. } => None,
+            let (system, program) = match &plan.system.kind {
+                SystemKind::Reference(system) | SystemKind::ReferenceAsBlackBox(system) => {
+                    (Some(system), None)
+                }
+                SystemKind::Program { program, .. } => (None, Some(program)),
                 SystemKind::Maelstrom | SystemKind::Service => unreachable!("these have worlds of their own"),
             };
             let parse_probe =

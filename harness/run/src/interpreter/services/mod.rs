@@ -173,7 +173,7 @@ impl<'a> Services<'a> {
             })
         };
         let unobserved = self.names.iter().filter(|name| self.observer_of(name) == Observed::No);
-        unobserved.filter(|name| was_down(name)).map(|name| (*name).to_owned()).collect()
+        unobserved.filter(|name| was_down(name)).map(|name| name.clone()).collect()
     }
 
     fn new_command(&self) -> Option<&str> {

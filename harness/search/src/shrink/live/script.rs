@@ -111,7 +111,7 @@ pub(super) fn plan(base: &Plan, candidate: &Candidate) -> Result<Plan, PlanError
     let nemesis = Nemesis::Script(Script { steps });
     let base = candidate.mix.map_or_else(|| base.clone(), |mix| base.with_mix(mix));
     base.changed(|plan| {
-        (plan.nemesis, plan.time_limit, plan.concurrency) = (nemesis, candidate.end, candidate.clients)
+        (plan.nemesis, plan.time_limit, plan.concurrency) = (nemesis, candidate.end, candidate.clients);
     })
 }
 

@@ -739,8 +739,8 @@ fn each_step_that_never_fires_is_a_problem() {
     assert_eq!(
         texts,
         [
-            "vacuous: step 2 of the script never fired: the run ended first",
-            "vacuous: step 3 of the script never fired: it waits for a matching event `leader`, which never came"
+            "too little tested: step 2 of the script never fired: the run ended first",
+            "too little tested: step 3 of the script never fired: it waits for a matching event `leader`, which never came"
         ]
     );
 }

@@ -136,7 +136,7 @@ impl Layers {
     }
 
     /// The highest layer, to change it.
-    pub(super) fn top(&mut self) -> &mut Layer {
+    pub(crate) fn top(&mut self) -> &mut Layer {
         Arc::make_mut(self.0.first_mut().expect("a request has its flags"))
     }
 
