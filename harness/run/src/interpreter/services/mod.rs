@@ -173,7 +173,7 @@ impl<'a> Services<'a> {
             })
         };
         let unobserved = self.names.iter().filter(|name| self.observer_of(name) == Observed::No);
-        unobserved.filter(|name| was_down(name)).map(|name| name.clone()).collect()
+        unobserved.filter(|name| was_down(name)).cloned().collect()
     }
 
     fn new_command(&self) -> Option<&str> {
