@@ -1,8 +1,8 @@
 //! Plans: what a run does.
 //!
 //! A [`Request`] has what the user asks for, in [layers](LAYERS): flags, a plan file, and defaults.
-//! [`Request::resolve`] checks it, and makes the [`Plan`] of a seed. A run stores its plan as a [`PlanFile`], so
-//! the `plan.json` of any run is a plan file.
+//! [`Request::resolve`] checks it, and makes the [`Plan`] of a seed. A run stores its plan as a [`PlanFile`],
+//! so the `plan.json` of any run is a plan file.
 
 mod file;
 mod layers;

@@ -1,7 +1,7 @@
 //! Whether a kind of fault is possible, and why not.
 //!
-//! [`Cluster::obstacles`] has all the rules. Defaults leave out a fault with any obstacle, and a user may name
-//! one whose obstacles are mild.
+//! [`Cluster::obstacles`] has all the rules. Defaults leave out a fault with any obstacle, and a user may
+//! name one whose obstacles are mild.
 
 use rashomon_core::{DataLoss, Family, FaultKind, NodeId, Roles, RuledOut};
 

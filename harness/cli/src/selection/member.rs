@@ -89,7 +89,7 @@ impl Member {
         if series.verb == Verb::Test
             && let Some(schedule) = plan::read_schedule(&flags, series.seeds.is_some())?
         {
-            let first = select_trials(scheduled(&schedule, &flags), series.only)?;
+            let first = select_trials(scheduled(&schedule, &flags)?, series.only)?;
             return Ok(Member {
                 flags,
                 request: None,
@@ -150,7 +150,7 @@ impl Member {
 
 /// Converts a shrunk simulation into a plan for real processes, which injects the same faults at the recorded
 /// times. Prints which parts of the simulation cannot be repeated.
-fn scheduled(schedule: &Schedule, flags: &PlanArguments) -> Plan {
+fn scheduled(schedule: &Schedule, flags: &PlanArguments) -> Result<Plan, PlanError> {
     errln!("Injecting {} at the recorded times.", counted(schedule.faults().len() as u64, "fault", "faults"));
     errln!(
         "  Not repeated, since only virtual time can: {}, the fates of {}, and all latencies.\n  \

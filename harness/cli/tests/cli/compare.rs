@@ -113,6 +113,9 @@ fn mistakes_are_refused_before_the_first_run() {
         ("raft --vary nodes=3,5 --vary rate=10", "the same length"),
         ("raft --vary heartbeet=10,20", "heartbeat"),
         ("raft --nemesis kill --vary fault.percent=1,2", "unknown field `percent`"),
+        ("raft --nemesis loss --vary fault.percent=1,200", "--vary fault.percent: "),
+        ("raft --vary nodes=3,0", "--vary nodes: "),
+        ("raft --vary bug=none,local-reed", "--vary bug: "),
         ("raft --fault-time 9s --time-limit 5s", "within --time-limit"),
         ("raft --nemesis-interval 1s --target leader", "runs of one fault"),
         ("raft --nemesis none --steady-time 9s --time-limit 5s", "within --time-limit"),
@@ -132,6 +135,12 @@ fn mistakes_are_refused_before_the_first_run() {
         let (code, runs, stderr) = compare(arguments);
         assert!(code == 254 && runs.is_empty() && stderr.contains(reason), "{arguments}: {stderr}");
     }
+}
+
+#[test]
+fn a_budget_ends_with_a_seed_that_every_column_has_run() {
+    let (code, runs, stderr) = compare("raft paxos --nemesis none -t 2s --seeds 50 --budget 1ms");
+    assert_eq!((code, runs.len()), (0, 2), "{stderr}");
 }
 
 #[test]

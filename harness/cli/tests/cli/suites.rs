@@ -114,6 +114,16 @@ fn ctrl_c_keeps_the_finished_runs() {
 }
 
 #[test]
+fn ctrl_c_before_the_end_of_a_budget_gives_no_verdict() {
+    let folder = tempfile::tempdir().unwrap();
+    let test = "test echo --budget 1m --nemesis none --time-limit 300ms --jobs 1 --seed 0 --json";
+    let mut child = command(&folder, test).spawn().unwrap();
+    let mut lines = BufReader::new(child.stderr.take().unwrap()).lines();
+    assert!(lines.any(|line| line.unwrap().starts_with("seed 0: ")));
+    assert_eq!(interrupt(child).exits(2).json::<Value>()["status"], "unknown");
+}
+
+#[test]
 fn the_index_counts_all_combinations_that_a_system_supports() {
     let folder = tempfile::tempdir().unwrap();
     let suite: Value =

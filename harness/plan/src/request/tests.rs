@@ -88,7 +88,7 @@ fn a_reference_system_gets_tun_only_if_its_faults_need_it_and_it_works() {
     let isolate = "nemesis.kinds = ['isolate']";
     assert_eq!(resolve("nemesis.kinds = ['partition']", capable_machine()), Ok(FabricKind::Loopback));
     assert_eq!(resolve(isolate, capable_machine()), Ok(FabricKind::Tun));
-    assert!(resolve(isolate, without_tun).unwrap_err().reason.contains("on the loopback network"));
+    assert!(resolve(isolate, without_tun).unwrap_err().reason.ends_with("does not work here: no device"));
     assert!(resolve(&format!("fabric = 'loopback'\n{isolate}"), capable_machine()).is_err());
 }
 

@@ -53,8 +53,12 @@ impl World {
         }
         on(FabricKind::Loopback, None).or_else(|error| {
             let on_tun = on(FabricKind::Tun, None);
-            let needs_tun = on_tun.as_ref().err() != Some(&error);
-            if needs_tun && check_tun().is_ok() { on_tun } else { Err(error) }
+            if on_tun.as_ref().err() == Some(&error) {
+                return on_tun;
+            }
+            let explain = |cause| format!("{}. The tun network does not work here: {cause}", error.reason);
+            check_tun().map_err(|cause| PlanError { reason: explain(cause), ..error.clone() })?;
+            on_tun
         })
     }
 

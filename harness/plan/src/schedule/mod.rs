@@ -19,7 +19,7 @@ use rashomon_workloads::Workload;
 use crate::capabilities::affects_clients;
 use crate::plan::{HASHED_VERSION, hash_of};
 use crate::replay::recorded;
-use crate::{Nemesis, Plan, RecordedFault};
+use crate::{Nemesis, Plan, PlanError, RecordedFault};
 pub(crate) use clients::ScheduledClients;
 pub use file::{is_schedule, parse, read};
 
@@ -147,16 +147,25 @@ impl Schedule {
     }
 
     /// The plan for real processes: the recorded faults, under the load of the original run.
-    pub fn live(&self, fabric: Option<FabricKind>, stretch: bool) -> Plan {
+    pub fn live(&self, fabric: Option<FabricKind>, stretch: bool) -> Result<Plan, PlanError> {
         const TO_SETTLE: Duration = Duration::from_secs(2);
         let needs_tun = self.faults().iter().any(|fault| affects_clients(&fault.disruption));
-        let tun =
-            || (needs_tun && (self.plan.world.machine.check_tun)(false).is_ok()).then_some(FabricKind::Tun);
-        self.plan.with(|plan| {
+        let need = "the schedule has faults on the links of clients, which need the tun network";
+        let fabric = match fabric {
+            Some(FabricKind::Loopback) if needs_tun => {
+                return Err(PlanError { origin: "--fabric".to_owned(), line: None, reason: need.to_owned() });
+            }
+            None if needs_tun => {
+                let wrong = |cause| PlanError::of_flags(format!("{need}. It does not work here: {cause}"));
+                (self.plan.world.machine.check_tun)(false).map_err(wrong)?;
+                FabricKind::Tun
+            }
+            fabric => fabric.unwrap_or(self.plan.fabric),
+        };
+        Ok(self.plan.with(|plan| {
             plan.time_limit += TO_SETTLE;
-            plan.fabric = fabric.or_else(tun).unwrap_or(plan.fabric);
-            plan.clocks.stretch = stretch;
-        })
+            (plan.fabric, plan.clocks.stretch) = (fabric, stretch);
+        }))
     }
 }
 

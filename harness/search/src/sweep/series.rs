@@ -133,9 +133,7 @@ impl Series<'_> {
         sweep.required = seeds.runs().unwrap_or(u64::MAX);
         if self.budget.left().is_some() {
             sweep.required = sweep.required.min(1);
-            if self.interrupted.load(Ordering::Relaxed) && !sweep.is_over {
-                sweep.errors.push("interrupted before the end of the budget".to_owned());
-            }
+            sweep.is_cut_short = self.interrupted.load(Ordering::Relaxed) && !sweep.is_over;
         }
         sweep
     }
@@ -152,12 +150,15 @@ pub struct Sweep {
     pub is_over: bool,
     /// How many cases it needs otherwise.
     pub required: u64,
+    /// Whether it was interrupted before the end of its budget, and so cannot be valid.
+    pub is_cut_short: bool,
 }
 
 impl Sweep {
     /// The verdict of `command` on all cases.
     pub fn into_suite(mut self, command: &str, info: RunInfo, shard: Shard) -> Suite {
         self.cases.sort_by_key(|case| case.info.seed);
+        self.errors.extend(self.is_cut_short.then(|| "interrupted before the end of the budget".to_owned()));
         let ran = self.cases.len() as u64;
         let expected = if self.is_over { ran } else { self.required.max(ran) };
         let name = format!("{command} {}", info.system.as_deref().unwrap_or_default());

@@ -113,8 +113,8 @@
 //!   that already has that history is elected.
 //! - If a server has accepted a later epoch than the leader's, the leader returns to the election. Otherwise
 //!   that server could never join, since it refuses earlier epochs.
-//! - Like ZooKeeper, a server takes a snapshot after a fixed number of transactions. It also takes one when it
-//!   has delivered many at once, as after a restart.
+//! - Like ZooKeeper, a server takes a snapshot after a fixed number of transactions. It also takes one when
+//!   it has delivered many at once, as after a restart.
 //! - An observer gets proposals and commits like a follower. ZooKeeper sends it only committed transactions
 //!   (INFORM).
 //! - A path can have children without having a node. In ZooKeeper, a parent is created first and deleted

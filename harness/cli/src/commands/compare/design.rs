@@ -200,14 +200,19 @@ impl Planned {
             measure.steady = treatment.steady;
             measure.sides = usual.measure.and_then(|measure| measure.sides).or(Some(true));
         };
-        let mut plan = column.request(complete)?.under(treatment.nemesis.clone()).resolve(usual.seed.0)?;
+        let blame = |flag: &str, origin: &str, error: PlanError| {
+            if error.origin == flag { PlanError { origin: origin.to_owned(), ..error } } else { error }
+        };
+        let plan = column.request(complete)?.under(treatment.nemesis.clone()).resolve(usual.seed.0);
+        let mut plan = plan.map_err(|error| blame("--nemesis", &treatment.origin, error))?;
         let settings = settings(arguments, column, &plan);
         if let Some(bug) = &column.bug {
             let request = column.request(|flags| {
                 complete(flags);
                 flags.fields.bugs.push(bug.clone());
             })?;
-            let with_bug = request.under(treatment.nemesis.clone()).resolve(usual.seed.0)?;
+            let with_bug = request.under(treatment.nemesis.clone()).resolve(usual.seed.0);
+            let with_bug = with_bug.map_err(|error| blame("--bug", "--vary bug", error))?;
             plan = plan.changed(|plan| add_bugs(plan, &with_bug))?;
         }
 

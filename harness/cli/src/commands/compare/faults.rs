@@ -29,6 +29,8 @@ pub(super) struct Treatment {
     pub(super) time_limit: Duration,
     /// The value of `--nemesis` in a command that repeats only the runs with these faults.
     pub(super) kinds: Option<String>,
+    /// The flags that get the blame if the nemesis is wrong.
+    pub(super) origin: String,
     /// The other flags of that command.
     pub(super) flags: CommandLine,
 }
@@ -53,6 +55,7 @@ pub(super) fn treatments(
         limit: request.time_limit(),
     };
     let is_varied = arguments.varies("fault.target") || arguments.varies("fault.shape");
+    let has_target = !arguments.target.is_empty();
     let mut treatments = Vec::new();
     for kind in kinds {
         let targets = if kind == FaultKind::Membership || is_varied {
@@ -63,7 +66,15 @@ pub(super) fn treatments(
         };
         for (name, aims) in targets {
             let treatment = |position: usize| {
-                one_fault(kind, &name, aims.get(position), timing, &columns[position], &plans[position])
+                one_fault(
+                    kind,
+                    &name,
+                    aims.get(position),
+                    has_target,
+                    timing,
+                    &columns[position],
+                    &plans[position],
+                )
             };
             treatments.push((0..columns.len()).map(treatment).collect::<Result<_, _>>()?);
         }
@@ -87,6 +98,7 @@ fn one_fault(
     kind: FaultKind,
     name: &str,
     aim: Option<&Aim>,
+    has_target: bool,
     Timing { steady, fault: usual, recovery, limit }: Timing,
     column: &Column,
     plan: &Plan,
@@ -102,7 +114,10 @@ fn one_fault(
         ));
     }
     let stays_down = kind == FaultKind::Kill && forgets_its_data(plan);
-    let fault = Some(fault(kind, aim, &column.parameters)?);
+    let parameters = column.parameters.keys().map(|field| format!("--vary fault.{field}"));
+    let given: Vec<String> = parameters.chain(has_target.then(|| "--target".to_owned())).collect();
+    let origin = if given.is_empty() { "--nemesis".to_owned() } else { given.join(" or ") };
+    let fault = Some(fault(kind, aim, &column.parameters).map_err(|reason| wrong(&origin, reason))?);
     let step =
         ScriptStep { at: Some(at), fault, lasts: (!stays_down).then_some(lasts), ..ScriptStep::default() };
     let flags = CommandLine::default()
@@ -118,6 +133,7 @@ fn one_fault(
         fault_time: Some(lasts),
         time_limit: if stays_down { end } else { time_limit },
         kinds: Some(kind.to_string()),
+        origin,
         flags,
     })
 }
@@ -164,6 +180,7 @@ fn whole_run(
         fault_time: None,
         time_limit,
         kinds,
+        origin: "--nemesis".to_owned(),
         flags: CommandLine::default(),
     })
 }
@@ -184,7 +201,7 @@ fn kinds(are_named: bool, plans: &[Plan]) -> Vec<FaultKind> {
 }
 
 /// A fault with these fields, as a plan file would have them.
-fn fault(kind: FaultKind, aim: Option<&Aim>, parameters: &Map<String, Value>) -> Result<Fault, PlanError> {
+fn fault(kind: FaultKind, aim: Option<&Aim>, parameters: &Map<String, Value>) -> Result<Fault, String> {
     let mut fields = Value::Object(parameters.clone());
     fields["fault"] = json!(kind.name());
     if let FaultKind::Custom(_) = kind {
@@ -193,8 +210,7 @@ fn fault(kind: FaultKind, aim: Option<&Aim>, parameters: &Map<String, Value>) ->
     if let Some(aim) = aim {
         fields[if kind == FaultKind::Partition { "shape" } else { "target" }] = json!(aim.name);
     }
-    serde_json::from_value(fields)
-        .map_err(|error| wrong("command line", format!("the fault {kind}: {error}")))
+    serde_json::from_value(fields).map_err(|error| format!("the fault {kind}: {error}"))
 }
 
 /// Formats a duration as a flag value.

@@ -96,13 +96,22 @@ impl CompareArguments {
         self.seeds.unwrap_or(if self.budget.is_some() { MAX_SEEDS } else { 1 })
     }
 
-    /// Blames `--vary` for an error in a flag whose value it has given.
+    /// Blames the flag of the comparison from which it has derived a flag of a run.
     pub(super) fn locate(&self, error: PlanError) -> PlanError {
         let name = error.origin.strip_prefix("--set ").or_else(|| error.origin.strip_prefix("--"));
-        match name.filter(|name| self.varies(name)) {
-            Some(name) => PlanError { origin: format!("--vary {name}"), ..error },
-            None => error,
-        }
+        let origin = match name {
+            Some("time-limit") if self.plan.fields.time_limit.is_none() => {
+                let times = [("--steady-time", self.steady_time), ("--fault-time", self.fault_time)];
+                let given = times.into_iter().filter_map(|(flag, time)| time.map(|_| flag));
+                let flags: Vec<&str> =
+                    given.chain(self.varies("fault-time").then_some("--vary fault-time")).collect();
+                if flags.is_empty() { error.origin } else { flags.join(" or ") }
+            }
+            // Other bugs may come from `--bug`.
+            Some(name) if name != "bug" && self.varies(name) => format!("--vary {name}"),
+            _ => error.origin,
+        };
+        PlanError { origin, ..error }
     }
 
     /// Whether `--vary` has a list of this name.

@@ -66,7 +66,8 @@ pub(crate) fn run(arguments: &CompareArguments) -> Result<Exit, CommandError> {
         ),
     };
     comparison.planned = seeds * design.runs.len() as u64;
-    let fewer = arguments.seeds.filter(|asked| seeds < *asked);
+    let fewer =
+        arguments.seeds.filter(|asked| seeds < *asked && comparison.planned == comparison.runs.len() as u64);
     let fewer = fewer.map_or_default(|asked| format!(" (the --budget had no time for {asked})"));
     comparison.setup = design.setup(&(counted(seeds, "seed", "seeds") + &fewer));
     let exit = exit.max(Status::from(comparison.valid()).into());

@@ -299,3 +299,14 @@ fn a_suite_lists_its_running_cases() {
     let frame = TERMINAL.frame(&state, Duration::from_secs(30));
     assert_eq!((frame.len(), frame[21].trim()), (23, "and 43 more"));
 }
+
+#[test]
+fn a_run_past_its_limit_says_whether_the_machine_is_busy() {
+    let [none, limit, late] = [0, 15, 76].map(Duration::from_secs);
+    assert_eq!(super::overdue(limit, limit, none), None);
+    assert_eq!(super::overdue(late, limit, none).unwrap(), "running, 76 s (15 s planned)");
+    assert_eq!(
+        super::overdue(late, limit, limit).unwrap(),
+        "running, 76 s (15 s planned; the machine is busy)"
+    );
+}
