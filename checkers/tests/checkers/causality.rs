@@ -121,7 +121,7 @@ fn causal_reverse() {
     assert_can_be_drawn(&history(&text("[2,77]")), &verdict.anomalies[0]);
     // An indeterminate first write need not be visible. A visible second write needs the first, even if the
     // second is indeterminate.
-    assert_unknown(REVERSE, &text("[2]").replace("ok write 1", "info write 1"), "vacuous");
+    assert_unknown(REVERSE, &text("[2]").replace("ok write 1", "info write 1"), "too little tested");
     let second = text("[2]").replace("ok write 2", "info write 2");
     assert_invalid(REVERSE, &second, &[("causal-reverse", &[0, 1, 2, 3, 4, 5])]);
     // If the writes overlap, either may come first.

@@ -212,7 +212,7 @@ fn a_history_without_effects_is_unknown() {
     assert_eq!(check("0 invoke work 1\n0 info work 1\n1 invoke read\n1 ok read []").valid, Validity::Unknown);
     let unseen = check("0 invoke work 1\n0 ok work {\"token\":1,\"read\":0,\"wrote\":1}");
     assert_eq!(unseen.valid, Validity::Unknown);
-    assert!(unseen.summary.contains("vacuous"), "{}", unseen.summary);
+    assert!(unseen.summary.contains("too little tested"), "{}", unseen.summary);
 }
 
 #[test]

@@ -171,7 +171,7 @@ pub(crate) fn compare<M: OracleMicroOp + Debug>(
     may_be_unknown: impl Fn(Level) -> bool,
 ) -> Result<(), TestCaseError> {
     let Some(levels) = verdict.stats.get("levels") else {
-        prop_assert!(verdict.summary.starts_with("vacuous"), "{}", verdict.summary);
+        prop_assert!(verdict.summary.starts_with("too little tested"), "{}", verdict.summary);
         return Ok(());
     };
     let transactions = parse::<M>(history);

@@ -47,7 +47,7 @@ pub(crate) fn assert_is_valid(verdict: &Verdict) {
 pub(crate) fn assert_unknown(checker: &str, text: &str, reason: &str) -> Verdict {
     let verdict = check(checker, text);
     assert_eq!(verdict.valid, Validity::Unknown, "{verdict:?}");
-    let is_vacuous = verdict.unknown.iter().all(|text| text.starts_with("vacuous"));
+    let is_vacuous = verdict.unknown.iter().all(|text| text.starts_with("too little tested"));
     assert_eq!(verdict.cause == Some(Cause::Vacuous), is_vacuous, "{verdict:?}");
     assert!(verdict.summary.contains(reason), "{}", verdict.summary);
     verdict

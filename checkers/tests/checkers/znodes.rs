@@ -219,7 +219,7 @@ fn sequential_names_rise() {
 fn other_operations_are_unknown() {
     assert_unknown(ZNODES, "0 invoke read\n0 ok read 1", "op 0: a tree of znodes has no operation `read`");
     assert_unknown(ZNODES, "0 invoke get 1\n0 ok get 1", "op 0: this is no operation on znodes");
-    assert_unknown(ZNODES, &create(1, "/a", 7, "persistent", 5), "vacuous");
+    assert_unknown(ZNODES, &create(1, "/a", 7, "persistent", 5), "too little tested");
 }
 
 const PATHS: [&str; 2] = ["/a", "/b"];

@@ -165,8 +165,8 @@ impl fmt::Display for Incident {
             ),
             Incident::MissedPoints { count, first } => write!(
                 f,
-                "vacuous: {count} of the recorded faults missed their points, and were injected anyway. The \
-                 first waited for {first}. Another replay may meet them"
+                "too little tested: {count} of the recorded faults missed their points, and were injected \
+                 anyway. The first waited for {first}. Another replay may meet them"
             ),
             Incident::Rejected { request, error } => {
                 write!(f, "rejected: the workload's request {request:.200} was not understood by {error}")
@@ -272,8 +272,8 @@ impl fmt::Display for Incident {
             }
             Incident::DataOutside { node, file } => write!(
                 f,
-                "vacuous: no power failure could lose data, since {node} writes to {file:.200}. Move that file \
-                 into {{dir}}, or leave out `power-off`"
+                "too little tested: no power failure could lose data, since {node} writes to {file:.200}. \
+                 Move that file into {{dir}}, or leave out `power-off`"
             ),
             Incident::NeverFired { step } => write!(f, "too little tested: {step}"),
             Incident::NoTimeForFaults { seconds } => {

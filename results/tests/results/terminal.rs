@@ -113,6 +113,9 @@ fn every_fault_of_a_shrunk_run_is_needed() {
     };
     let text = |shrunk: &Shrunk| render(&Shown { shrunk: Some(shrunk), ..Shown::new(&verdict) }, VERBOSE);
     let (minimal, unfinished) = (text(&shrunk(false)), text(&shrunk(true)));
-    assert!(minimal.contains("0  needed for the failure\n") && !minimal.contains("vacuous"), "{minimal}");
+    assert!(
+        minimal.contains("0  needed for the failure\n") && !minimal.contains("too little tested"),
+        "{minimal}"
+    );
     assert!(!unfinished.contains("needed"), "{unfinished}");
 }

@@ -202,7 +202,7 @@ fn wrong_flags_are_refused_with_the_reason() {
     for (workload, bin, flags, reason) in [
         ("echo", "/no/program", &[][..], "--bin /no/program: there is no such file"),
         ("ecco", "/bin/sh", &[], "did you mean `echo`?"),
-        ("echo", "/bin/sh", &["--nemesis", "clock"], "clock is not possible: the program uses the clock"),
+        ("echo", "/bin/sh", &["--nemesis", "clock"], "clock cannot be injected: the program uses the clock"),
         ("echo", "/bin/sh", &["--topology", "line"], "--topology is for the workload broadcast"),
         ("lin-kv", "/bin/sh", &["--key-count", "3"], "--key-count is for transactions"),
         ("echo", "/bin/sh", &["--concurrency", "n"], "a number from 1 to 1000"),

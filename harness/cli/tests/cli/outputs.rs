@@ -204,5 +204,5 @@ fn a_run_counts_once_however_it_is_named_or_copied() {
 fn a_command_may_name_many_systems() {
     let folder = folder_with(&[]);
     let systems = "echo ".repeat(60);
-    run(&folder, &format!("sim {systems} raft --time-limit 1s --rate 20 --nemesis none")).exits(0);
+    run(&folder, &format!("sim {systems} raft --time-limit 1s --rate 20 --nemesis none --seed 1")).exits(0);
 }
