@@ -6,7 +6,7 @@ use rashomon_core::{
     Verdict,
 };
 use rashomon_nemesis::{FaultCommand, FaultScheduler};
-use rashomon_plan::Request;
+use rashomon_plan::{Environment, Machine, Request};
 use rashomon_results::{Ended, RunVerdict, ScheduleEntry, ScheduleEvent, Totals};
 use serde_json::{from_value, json};
 
@@ -23,6 +23,29 @@ fn assembled(file: Value) -> Result<Plan, rashomon_plan::PlanError> {
 fn base() -> Plan {
     assembled(json!({"version": 1, "system": "raft", "rate": 77, "both-sides": true, "time-limit": "1h"}))
         .unwrap()
+}
+
+/// The plan of a program, on a machine that allows crash points and holds threads.
+fn program() -> Plan {
+    const SYSTEM: &str = r#"
+name = "store"
+nodes = 5
+workloads = ["read-write"]
+node = { command = "ls {dir}", ready = "tcp://{ip}:6379" }
+client.redis = { address = "{ip}:6379", read = "GET {key}", write = "SET {key} {value}" }
+"#;
+    let folder = tempfile::tempdir().unwrap();
+    let path = folder.path().join("store.toml");
+    std::fs::write(&path, SYSTEM).unwrap();
+    let machine = Machine {
+        check_tun: |_| Ok(()),
+        check_disk: |_| Ok(()),
+        check_threads: || Ok(()),
+        best_disk: Default::default,
+        ..rashomon_run::LOCAL_MACHINE
+    };
+    let file = from_value(json!({"version": 1, "system": path, "time-limit": "1h"})).unwrap();
+    Request::new(file).on(Environment::Processes, machine).resolve_or(1).unwrap()
 }
 
 /// Clients begin 7 s after the nodes.
@@ -45,6 +68,10 @@ fn verdict(anomaly: &str) -> RunVerdict {
 
 /// Every 10 s, a fault of 8 s. The seventh partitions the leader n2. The eighth kills n2, when n3 leads.
 fn original() -> Original {
+    original_of(base())
+}
+
+fn original_of(plan: Plan) -> Original {
     let entries = (0..13).flat_map(|number: u32| {
         let fault = match number {
             6 => json!({"fault": "partition", "shape": "minority"}),
@@ -60,7 +87,7 @@ fn original() -> Original {
             ScheduleEntry { fault: Some(fault), disruption, leader, ..entry(1, ScheduleEvent::Intent) };
         [intent, entry(1, ScheduleEvent::Injected), entry(9, ScheduleEvent::Healed)]
     });
-    Original::new(base(), &verdict("lost"), &entries.collect::<Vec<_>>(), &History::default()).unwrap()
+    Original::new(plan, &verdict("lost"), &entries.collect::<Vec<_>>(), &History::default()).unwrap()
 }
 
 /// What a script did to a cluster whose leader is replaced after 4 s without a majority.
@@ -298,7 +325,8 @@ fn shrink_crash(point: Value, endings: &[&str]) -> String {
         {"point": {"operation": "fsync log"}},
         {"point": {"operation": "write log", "after": ["rename new"]}},
     ]});
-    let mut original = Original { points: points::guesses(&from_value(seen).unwrap()), ..original() };
+    let mut original =
+        Original { points: points::guesses(&from_value(seen).unwrap()), ..original_of(program()) };
     original.whole = original.whole.keeping(|rank| rank == 0);
     original.whole.faults[0].fault = from_value(json!({"fault": "power-off", "target": "all"})).unwrap();
     original.whole.faults[0].point = from_value(point).unwrap();
@@ -320,8 +348,7 @@ fn a_skip_shrinks_to_the_lowest_that_fails() {
     assert_eq!(shrink_crash(point, &["number 8", "number 2"]), "power off all nodes at `write db` number 2");
 }
 
-/// Fails if the function accepts the description of a plan. Unlike [`FakeRunner`], this does not validate its
-/// plans: `preempt` needs a machine that allows ptrace.
+/// Fails if the function accepts the description of a plan.
 struct Race<F>(F);
 
 impl<F: FnMut(&str) -> bool> Runner for Race<F> {
@@ -339,7 +366,7 @@ impl<F: FnMut(&str) -> bool> Runner for Race<F> {
 }
 
 fn shrink_race(fails: impl FnMut(&str) -> bool) -> String {
-    let mut original = original();
+    let mut original = original_of(program());
     original.whole = original.whole.keeping(|rank| rank == 0);
     original.whole.faults[0].fault = from_value(json!({"fault": "preempt"})).unwrap();
     original.held_calls = ["read", "munmap", "futex", "write", "fcntl", "close"].map(String::from).into();
