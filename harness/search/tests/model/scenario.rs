@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use rashomon_core::{DiskKind, FabricKind, Time};
 use rashomon_plan::{Environment, Plan, PlanFile, Request};
-use rashomon_results::{RunInfo, Shard, Status};
+use rashomon_results::{CommandLine, RunInfo, Shard, Status};
 use rashomon_run::progress::{Event, Observer};
 use rashomon_run::{
     Experience, FinishedRun, Host, LOCAL_MACHINE, RunError, SearchRun, Settings, TimeBudget, VirtualHost,
@@ -57,6 +57,7 @@ impl Scenario {
         let host = Host::Virtual(model.clone());
         let settings = Settings {
             out: folder.path().to_owned(),
+            command: CommandLine::new("rashomon", if budget.is_some() { "explore" } else { "test" }),
             no_trace: true,
             use_known: true,
             keep_going: self.keep_going && budget.is_none(),
