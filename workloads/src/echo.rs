@@ -30,12 +30,6 @@ impl Echo {
         ..WorkloadInfo::DEFAULT
     };
 
-    /// Creates the workload with strings in its requests, since programs for Maelstrom may accept nothing
-    /// else.
-    pub fn with_text() -> Echo {
-        Echo { last: 0, has_text: true }
-    }
-
     fn invocation(&self, number: u64) -> Invocation {
         let value = if self.has_text { format!("Please echo {number}").into() } else { number.into() };
         Invocation { f: "echo".into(), key: None, value, node: None }
@@ -52,6 +46,10 @@ impl Generator<Invocation> for Echo {
 }
 
 impl Workload for Echo {
+    fn use_types_of_maelstrom(&mut self) {
+        self.has_text = true;
+    }
+
     fn request(&self, invocation: &Invocation) -> Request {
         Request::new("echo", [("echo", invocation.value.clone())]).read_only()
     }

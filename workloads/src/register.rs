@@ -153,12 +153,6 @@ impl Register {
         }
     }
 
-    /// Creates the workload with integers as keys and without a `cas` from `null`, since programs for
-    /// Maelstrom may accept nothing else.
-    pub fn with_integer_keys() -> Register {
-        Register { has_only_integers: true, ..Register::new() }
-    }
-
     /// Counts a `cas` on a key with a known value, and decides whether it expects another value.
     fn must_cas_fail(&mut self) -> bool {
         let Some(count) = &mut self.cas_count else { return false };
@@ -271,6 +265,10 @@ impl Workload for Register {
         Some(Invocation::new("read", write.key.clone()?, Value::Null))
     }
 
+    fn use_types_of_maelstrom(&mut self) {
+        self.has_only_integers = true;
+    }
+
     fn test_storage(&mut self) {
         self.numbers.has_mixed_lengths = true;
         self.cas_count = Some(0);
@@ -367,17 +365,23 @@ mod tests {
         assert!(invocations(500).iter().any(|invocation| invocation.f == "cas"));
     }
 
+    fn for_maelstrom() -> Register {
+        let mut register = Register::new();
+        register.use_types_of_maelstrom();
+        register
+    }
+
     #[test]
     fn keys_are_text_or_integers() {
         let read = Invocation::new("read", "7", Value::Null);
         assert_eq!(Register::new().request(&read).body["key"], "7");
-        assert_eq!(Register::with_integer_keys().request(&read).body["key"], 7);
+        assert_eq!(for_maelstrom().request(&read).body["key"], 7);
     }
 
     #[test]
     fn a_program_for_maelstrom_gets_no_cas_from_null() {
         let is_from_null = |one: &Invocation| one.f == "cas" && one.value[0].is_null();
-        let asked = asked_of(&mut Register::with_integer_keys(), 100);
+        let asked = asked_of(&mut for_maelstrom(), 100);
         assert!(asked.iter().any(|one| one.f == "cas") && !asked.iter().any(is_from_null));
         assert!(invocations(100).iter().any(is_from_null));
     }

@@ -93,6 +93,11 @@ pub trait Workload: Generator<Invocation> {
     #[doc(hidden)]
     fn test_storage(&mut self) {}
 
+    /// Called before the first operation if the system is a program for Maelstrom, which may accept only the
+    /// types of value that Maelstrom sends.
+    #[doc(hidden)]
+    fn use_types_of_maelstrom(&mut self) {}
+
     /// Starts tracking the [`backlog`](Self::backlog), if writes may take a while to become visible.
     #[doc(hidden)]
     fn track_backlog(&mut self) {}

@@ -10,6 +10,7 @@ use rashomon_user_text::Template;
 use rashomon_user_text::fields::{Field, Key, ProgramError, Shape, Table};
 
 use crate::error::AdapterError;
+use crate::maelstrom::Maelstrom;
 use crate::requests::RequestTypes;
 use crate::{CLIENT, Endpoint, SharedState, Tls, etcd, http, nats, postgres, redis, zookeeper};
 
@@ -89,11 +90,18 @@ pub enum ClientProtocol {
     Command(Vec<Template>),
     /// `[client.stdio]`: the node itself receives every request unchanged, on standard input.
     Stdio,
+    /// `[client.maelstrom]`: the node receives requests and the messages of other nodes on standard input.
+    Maelstrom(Maelstrom),
     /// The file has `[tests]` and no `[client]`, so the harness sends no requests.
     None,
 }
 
 impl ClientProtocol {
+    /// The contents of `[client.maelstrom]`, if that is the protocol.
+    pub fn maelstrom(&self) -> Option<&Maelstrom> {
+        if let ClientProtocol::Maelstrom(maelstrom) = self { Some(maelstrom) } else { None }
+    }
+
     /// Whether the ports of the nodes must be probed for the value of [`HTTP_PORT`].
     pub fn needs_http_port(&self) -> bool {
         let ClientProtocol::Adapter(adapter) = self else { return false };
@@ -111,6 +119,9 @@ impl ClientProtocol {
         let not_known = protocol.unknown("client protocol", &tables.map(|key| key.name).collect::<Vec<_>>());
         let Some(Key { shape: Shape::Table(keys), .. }) = CLIENT.find(kind) else { return Err(not_known) };
         let mut table = protocol.table(format!("[client.{kind}]"))?.with(keys);
+        if kind == "maelstrom" {
+            return Ok((Duration::ZERO, ClientProtocol::Maelstrom(Maelstrom::read(table)?), None));
+        }
         let timeout = table.need("timeout")?.duration()?;
         if kind == "stdio" {
             return table.end().map(|()| (timeout, ClientProtocol::Stdio, None));
@@ -130,7 +141,10 @@ impl ClientProtocol {
     pub fn expresses(&self, example: &RequestExample<'_>) -> Result<(), AdapterError> {
         match self {
             ClientProtocol::Adapter(adapter) => adapter.expresses(example),
-            ClientProtocol::Command(_) | ClientProtocol::Stdio | ClientProtocol::None => Ok(()),
+            ClientProtocol::Command(_)
+            | ClientProtocol::Stdio
+            | ClientProtocol::Maelstrom(_)
+            | ClientProtocol::None => Ok(()),
         }
     }
 }

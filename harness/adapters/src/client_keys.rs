@@ -5,6 +5,7 @@ use rashomon_user_text::fields::names;
 use rashomon_user_text::keys;
 
 use crate::etcd::config as etcd;
+use crate::maelstrom::{Distribution, Topology};
 use crate::zookeeper::config as zookeeper;
 
 keys! {
@@ -25,6 +26,8 @@ keys! {
             to the system";
         "stdio": Table(&STDIO), "the node reads requests on standard input, and writes replies on standard \
             output";
+        "maelstrom": Table(&MAELSTROM), "the nodes speak Maelstrom's protocol, with clients and with each other",
+            link "Maelstrom's protocol" => "maelstrom.md";
     }
 
     TIMEOUT {
@@ -138,4 +141,14 @@ keys! {
     }
 
     STDIO: TIMEOUT {}
+
+    MAELSTROM {
+        "timeout": Text, "how long an operation may take [1s in the workload `register` and otherwise 5s, \
+            but at least ten times `latency`]";
+        "latency": Text => "0ms", "the mean time that a message between nodes takes without a fault";
+        "latency-dist": Choice(|| names(&Distribution::NAMES)) => "constant", "how those times are \
+            distributed: `\"constant\"`, `\"uniform\"` or `\"exponential\"`";
+        "topology": Choice(|| names(&Topology::NAMES)) => "grid", "the neighbours that nodes get in the \
+            workload `broadcast`: `\"grid\"`, `\"line\"`, `\"total\"`, or `\"tree2\"` to `\"tree4\"`";
+    }
 }

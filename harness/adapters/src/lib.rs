@@ -23,6 +23,7 @@ mod value_size;
 mod etcd;
 mod http;
 pub mod json_lines;
+pub mod maelstrom;
 mod nats;
 mod postgres;
 mod redis;

@@ -10,6 +10,7 @@ use rashomon_core::{
     AnyProbe, AnySystem, DiskKind, FabricKind, FaultKind, Map, NodeId, Protocol, Roles, RunId, Seed, System,
     Time, Value, WorldError,
 };
+use rashomon_net::pipes;
 use rashomon_process::trace::Tracer;
 use rashomon_remote::pods::PodLease;
 use rashomon_sandbox::messages::Traps;
@@ -63,6 +64,10 @@ pub struct Config {
     pub options: Map<String, Value>,
     /// The time limits and retries of clients.
     pub policy: Policy,
+    /// Whether a client may make more than one attempt for an operation.
+    pub retries: bool,
+    /// Set if the nodes are programs for Maelstrom.
+    pub pipes: Option<pipes::Settings>,
     /// How the nodes are connected.
     pub fabric: FabricKind,
     /// Whether every packet is written to `packets.pcapng`, with a comment that says whether it was
@@ -75,8 +80,10 @@ pub struct Config {
     pub ready_timeout: Duration,
     /// Collects the trace. The time of the run counts from its creation.
     pub tracer: Tracer,
-    /// The reference system and the roles of its nodes, so that faults can wait for its messages.
-    pub reference: Option<(AnySystem, Roles)>,
+    /// The reference system, if the nodes run one.
+    pub reference: Option<AnySystem>,
+    /// The roles of the nodes, if the harness can read their messages, so that faults can wait for those.
+    pub roles: Option<Roles>,
 }
 
 impl Config {
@@ -117,6 +124,8 @@ impl Config {
             bugs: Vec::new(),
             options: Map::new(),
             policy: Policy::default(),
+            retries: true,
+            pipes: None,
             fabric: FabricKind::default(),
             keep_packets: false,
             // This path refers to the running executable, even if its file has been replaced since the start.
@@ -124,7 +133,15 @@ impl Config {
             ready_timeout: Duration::from_secs(5),
             tracer: Tracer::off(),
             reference: None,
+            roles: None,
         }
+    }
+
+    /// The nodes, in order.
+    pub fn node_ids(&self) -> Vec<NodeId> {
+        self.program
+            .as_ref()
+            .map_or_else(|| NodeId::first(self.nodes), |program| program.node_ids(self.nodes))
     }
 
     /// The time since the start of the run.

@@ -1,5 +1,6 @@
 //! What reference nodes and programs share: each is a child process of the harness.
 
+use std::os::fd::AsRawFd;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -34,7 +35,7 @@ pub(crate) fn spawn(
     notices: &Notices,
     node: &mut Node,
     network: &Network,
-    supervised: Option<&Supervised<'_>>,
+    mut supervised: Option<Supervised<'_>>,
     timeout: Duration,
 ) -> Result<(), WorldError> {
     let clock = config.tracer.clock();
@@ -48,6 +49,12 @@ pub(crate) fn spawn(
         .map_err(std::io::Error::from)
         .and_then(|text| std::fs::write(&path, text))
         .map_err(doing(format!("writing {}", path.display())))?;
+    let streams = network.fabric.pipes().map(|pipes| pipes.connect(node.id, node.startup.incarnation()));
+    let streams = streams.transpose().map_err(doing(format!("connecting {}", node.id)))?;
+    if let Some(supervised) = &mut supervised {
+        supervised.program.pipes = streams.as_ref().map(|streams| streams.each_ref().map(AsRawFd::as_raw_fd));
+    }
+    let supervised = supervised.as_ref();
     let request = StartRequest {
         executable: &config.executable,
         system: &config.system,
@@ -58,11 +65,13 @@ pub(crate) fn spawn(
         disk: supervised.and_then(|supervised| supervised.disk),
         shared: supervised.and_then(|supervised| supervised.shared),
         watch: &node.watch,
+        prints_log: config.pipes.is_some_and(|pipes| pipes.shown.stderr),
         tracer: &config.tracer,
         clock,
     };
-    let process = NodeProcess::launch(&node.machine, &request, notices.clone())
-        .map_err(doing(format!("spawning {}", node.id)))?;
+    let process =
+        NodeProcess::launch(&node.machine, &request, streams.map_or_default(Vec::from), notices.clone())
+            .map_err(doing(format!("spawning {}", node.id)))?;
     node.lifecycle.start(process, node.deadline(timeout));
     node.startup.begin(now);
     Ok(())
@@ -70,7 +79,7 @@ pub(crate) fn spawn(
 
 fn node_config(config: &Config, node: &Node, network: &Network) -> NodeConfig {
     let addresses = network.fabric.addresses();
-    let nodes = NodeId::first(config.nodes);
+    let nodes = config.node_ids();
     let peers = nodes.iter().filter(|peer| **peer != node.id).map(|&peer| Peer {
         node: peer,
         address: addresses.send_address(Link { from: node.id, to: peer }),

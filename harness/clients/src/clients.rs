@@ -9,6 +9,7 @@ use rashomon_adapters::{ClientProtocol, SharedState};
 use rashomon_core::client::Policy;
 use rashomon_core::{ActiveClock, Call, Disruption, Event, FaultId, Impact, NodeId, Time, World, WorldError};
 use rashomon_net::Network;
+use rashomon_net::pipes::Pipes;
 use rashomon_process::clock::Clock;
 use rashomon_process::doing;
 use rashomon_process::logging::{self, OrLog};
@@ -28,6 +29,8 @@ use crate::pool::{AnyServer, ClientPool};
 pub struct Settings {
     /// The time limits and retries of calls.
     pub policy: Policy,
+    /// Whether a call may have more than one attempt.
+    pub retries: bool,
     /// The machine on which client programs run.
     pub machine: Arc<Machine>,
     /// The harness executable, which supervises each client program.
@@ -38,6 +41,8 @@ pub struct Settings {
     pub active_clock: ActiveClock,
     /// Receives the result of each call.
     pub notices: Notices,
+    /// The way to the nodes, if they are programs for Maelstrom.
+    pub pipes: Option<Pipes>,
 }
 
 /// The clients of a run. They run in the thread that calls [`Clients::run_until`].
@@ -78,6 +83,7 @@ impl Clients {
             Arc::clone(network.presences()),
             settings.notices.clone(),
         )
+        .with_retries(settings.retries)
         .with_tracer(settings.tracer.clone())
         .with_clock(settings.active_clock.clone());
         Ok(Clients { runtime: Arc::new(runtime), pool, shared, settings })
@@ -168,6 +174,7 @@ fn program_server(
         dir: &context.folder(),
         shared,
         clock: settings.tracer.clock(),
+        pipes: settings.pipes.as_ref(),
     };
     AnyServer::of_program(context, environment)
 }

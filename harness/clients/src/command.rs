@@ -19,6 +19,7 @@ use rashomon_core::client::Attempt;
 use rashomon_core::rpc::{Body, ErrorCode, Meaning, RpcError};
 use rashomon_core::{Time, Value};
 use rashomon_linux::tree;
+use rashomon_net::pipes::Pipes;
 use rashomon_process::clock::Clock;
 use rashomon_process::logging::OrLog;
 use rashomon_process::machine::Machine;
@@ -62,6 +63,8 @@ pub(crate) struct ClientEnvironment<'a> {
     pub(crate) shared: &'a SharedState,
     /// The clock of the run, for the timestamps in the log.
     pub(crate) clock: Clock,
+    /// The way to the nodes, if they are programs for Maelstrom.
+    pub(crate) pipes: Option<&'a Pipes>,
 }
 
 /// The client processes of one node. Each has at most one request at a time.

@@ -13,6 +13,7 @@ use rashomon_core::client::{Attempt, Attempts, Outcome, Policy, Step};
 use rashomon_core::rpc::{Body, ErrorCode, RpcError};
 use rashomon_core::{ActiveClock, Call, ClientConnection, NodeId, Reason, Time};
 use rashomon_net::fabric::Connector;
+use rashomon_net::pipes::Pipes;
 use rashomon_net::presence::Presence;
 use rashomon_process::clock::Clock;
 use rashomon_process::notice::{Notice, Notices};
@@ -40,6 +41,8 @@ pub(crate) enum AnyServer {
     Command(CommandClient),
     /// The supervisor of a node that reads requests on standard input.
     Stdio(Box<dyn Endpoint>),
+    /// A program for Maelstrom, whose requests go through the network of its nodes.
+    Piped(Pipes, NodeId),
 }
 
 impl AnyServer {
@@ -63,6 +66,9 @@ impl AnyServer {
             }
             ClientProtocol::None => AnyServer::Tcp(Vec::new(), Body::new()),
             ClientProtocol::Stdio => AnyServer::Stdio(json_lines::endpoint(stdio_address(context))),
+            ClientProtocol::Maelstrom(_) => {
+                AnyServer::Piped(environment.pipes.expect("such nodes have pipes").clone(), context.node)
+            }
             ClientProtocol::Command(command) => {
                 let client = CommandClient::supervised(context.client_command(command), environment);
                 AnyServer::Command(client.map_err(|error| format!("preparing its clients: {error}"))?)
@@ -128,6 +134,13 @@ impl AnyServer {
             AnyServer::Stdio(server) => {
                 server.request(socket, request, time_left).await.or_missing_key(request)
             }
+            AnyServer::Piped(pipes, node) => {
+                // Maelstrom's requests have no such fields. The name of the sender says which process it is.
+                let mut request = request.clone();
+                request.remove("sequence");
+                let process = request.remove("session").and_then(|session| session.as_u64());
+                pipes.call(process.unwrap_or_default(), *node, request).result(time_left).await
+            }
             AnyServer::Command(client) => return client.request(request, time_left).await,
         };
         match error.get() {
@@ -141,6 +154,7 @@ impl AnyServer {
             AnyServer::Tcp(servers, _) => servers.iter().for_each(|server| server.end_session(session)),
             AnyServer::Stdio(server) => server.end_session(session),
             AnyServer::Command(client) => client.end_session(session),
+            AnyServer::Piped(..) => {}
         }
     }
 
@@ -149,7 +163,7 @@ impl AnyServer {
             AnyServer::Tcp(servers, _) => servers.iter().for_each(|server| server.close_connections()),
             AnyServer::Stdio(server) => server.close_connections(),
             // Client programs manage their own connections.
-            AnyServer::Command(_) => {}
+            AnyServer::Command(_) | AnyServer::Piped(..) => {}
         }
     }
 }
@@ -173,6 +187,8 @@ struct Shared {
     connector: Connector,
     presence: Arc<BTreeMap<NodeId, Presence>>,
     requests: AtomicU64,
+    /// Whether a call may have more than one attempt.
+    retries: bool,
     tracer: Tracer,
     notices: Notices,
 }
@@ -197,6 +213,7 @@ impl ClientPool {
             connector,
             presence,
             requests,
+            retries: true,
             tracer: Tracer::off(),
             notices,
         };
@@ -212,6 +229,12 @@ impl ClientPool {
     /// Lets the timeouts of all calls count the active time of this clock.
     pub(crate) fn with_clock(mut self, clock: ActiveClock) -> ClientPool {
         Arc::get_mut(&mut self.shared).expect("no call is open").active_clock = clock;
+        self
+    }
+
+    /// Sets whether a call may have more than one attempt.
+    pub(crate) fn with_retries(mut self, retries: bool) -> ClientPool {
+        Arc::get_mut(&mut self.shared).expect("no call is open").retries = retries;
         self
     }
 
@@ -243,7 +266,7 @@ impl ClientPool {
     pub fn last_start(&self) -> Time {
         let last_start = |node: &NodeId| match &*self.shared.server(*node) {
             AnyServer::Command(client) => Some(client.last_start()),
-            AnyServer::Tcp(..) | AnyServer::Stdio(_) => None,
+            AnyServer::Tcp(..) | AnyServer::Stdio(_) | AnyServer::Piped(..) => None,
         };
         self.shared.servers.keys().filter_map(last_start).max().unwrap_or_default()
     }
@@ -298,16 +321,20 @@ impl Shared {
         let mut hidden_error = None;
         let mut outcome = loop {
             match attempts.step(self.active_now()) {
+                Step::Try(..) | Step::Pause(_) if !is_first && !self.retries => break attempts.conclude(),
                 Step::Try(node, until) => {
                     let msg_id = self.requests.fetch_add(1, Ordering::Relaxed) + 1;
                     body.insert("msg_id".to_owned(), msg_id.into());
                     let presence = &self.presence[&node];
                     presence.request_begins();
                     let time_left = &|| until.since(self.active_now());
-                    let traced = TracedAttempt { tracer: &self.tracer, process, node, attempt: msg_id };
+                    let server = self.server(node);
+                    let has_content = self.tracer.has_content() || matches!(*server, AnyServer::Piped(..));
+                    let traced =
+                        TracedAttempt { tracer: &self.tracer, has_content, process, node, attempt: msg_id };
                     traced.request(self.clock.now(), &body);
                     let Tried { attempt, start_time, has_lost_copy } =
-                        self.server(node).request(&self.connector, &body, connection, time_left).await;
+                        server.request(&self.connector, &body, connection, time_left).await;
                     traced.answer(self.clock.now(), &attempt);
                     presence.record(&attempt);
                     let is_unsent = matches!(

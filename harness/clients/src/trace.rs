@@ -7,6 +7,8 @@ use rashomon_process::trace::Tracer;
 
 pub(super) struct TracedAttempt<'a> {
     pub(super) tracer: &'a Tracer,
+    /// Whether the bodies are recorded. Otherwise they are only what an adapter translates.
+    pub(super) has_content: bool,
     pub(super) process: u64,
     pub(super) node: NodeId,
     pub(super) attempt: u64,
@@ -14,7 +16,7 @@ pub(super) struct TracedAttempt<'a> {
 
 impl TracedAttempt<'_> {
     pub(super) fn request(&self, at: Time, body: &Body) {
-        let TracedAttempt { tracer, process, node, attempt } = *self;
+        let TracedAttempt { tracer, process, node, attempt, .. } = *self;
         if tracer.wants(at, "request") {
             let text = self.text(body);
             tracer.record(TraceEvent::Request {
@@ -31,7 +33,7 @@ impl TracedAttempt<'_> {
     }
 
     pub(super) fn answer(&self, at: Time, end: &Attempt) {
-        let TracedAttempt { tracer, process, node, attempt } = *self;
+        let TracedAttempt { tracer, process, node, attempt, .. } = *self;
         if tracer.wants(at, "answer") {
             let kind = AnswerKind::from(end);
             let arrives = matches!(kind, AnswerKind::Ok | AnswerKind::Error(_)).then_some(at);
@@ -50,9 +52,8 @@ impl TracedAttempt<'_> {
         }
     }
 
-    /// For an external program, this is only the type of the body.
     fn text(&self, body: &Body) -> String {
-        if self.tracer.has_content() {
+        if self.has_content {
             return summary(body);
         }
         format!("{:.40}", body.get("type").and_then(Value::as_str).unwrap_or_default())

@@ -8,7 +8,7 @@ use serde::{Deserialize, Deserializer, Serialize, Serializer, de};
 use crate::ParseError;
 
 /// A node of the system under test, written `n1`, or [`NodeId::CLIENTS`]. Nodes are numbered from 1, except
-/// that programs for Maelstrom may expect to be numbered from 0.
+/// that programs for Maelstrom are numbered from 0.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct NodeId(pub u16);
 
@@ -20,6 +20,12 @@ impl NodeId {
     /// The first `count` nodes, in order.
     pub fn first(count: u16) -> Vec<NodeId> {
         (1..=count).map(NodeId).collect()
+    }
+
+    /// `count` nodes in order, beginning with this one.
+    #[doc(hidden)]
+    pub fn and_following(self, count: u16) -> Vec<NodeId> {
+        (self.0..NodeId::CLIENTS.0).take(count.into()).map(NodeId).collect()
     }
 
     /// These nodes in the same cyclic order, beginning with `first` if it is one of them.

@@ -88,3 +88,14 @@ pub enum DataOutside {
     /// The node uses another place, which the text describes.
     Elsewhere(String),
 }
+
+/// What a run of a program for Maelstrom prints on standard error while it runs.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Shown {
+    /// The standard error of the nodes.
+    pub stderr: bool,
+    /// Each message when a node sends it.
+    pub sent: bool,
+    /// Each message when a node receives it.
+    pub received: bool,
+}

@@ -1,19 +1,18 @@
-//! Protects the files that a process would pass on to an untrusted program: its executable and its open
-//! descriptors.
+//! Decides which files a process passes on to a program: its executable and its open descriptors.
 //!
-//! Changing the root folder hides neither. The program finds them in `/proc`, and can change their owner,
-//! their permissions and their contents there.
+//! Changing the root folder hides neither from an untrusted program. It finds them in `/proc`, and can change
+//! their owner, their permissions and their contents there.
 
 use std::fs::{self, File};
 use std::io;
-use std::os::fd::{AsFd, AsRawFd};
+use std::os::fd::{AsFd, AsRawFd, FromRawFd, OwnedFd, RawFd};
 use std::os::unix::fs::{FileTypeExt, MetadataExt};
 use std::os::unix::process::CommandExt;
 use std::path::Path;
 use std::process::Command;
 
 use rustix::fs::{MemfdFlags, SealFlags, StatVfsMountFlags};
-use rustix::io::Errno;
+use rustix::io::{Errno, FdFlags, fcntl_setfd};
 
 use crate::mount::{READ_ONLY, clone_tree, is_same_file, path_of};
 
@@ -82,4 +81,26 @@ pub fn execute_with_standard_streams(command: &mut Command, report: impl FnOnce(
     let result = unsafe { libc::syscall(libc::SYS_close_range, 3, libc::c_uint::MAX, 0) };
     report(if result < 0 { io::Error::last_os_error() } else { command.exec() });
     std::process::exit(127)
+}
+
+/// Lets the process of `command` inherit a descriptor, under the same number. No other child gets it.
+#[expect(unsafe_code, reason = "only code between `fork` and `exec` can change the descriptors of one child")]
+pub fn pass_on(command: &mut Command, descriptor: OwnedFd) {
+    // SAFETY: The closure makes one system call, which neither allocates nor takes a lock.
+    unsafe { command.pre_exec(move || Ok(fcntl_setfd(&descriptor, FdFlags::empty())?)) };
+}
+
+/// A copy of a descriptor that was [passed on](pass_on) to this process. Its children inherit neither.
+#[expect(unsafe_code, reason = "descriptors that this process has inherited have no owner")]
+pub fn inherited(number: RawFd) -> io::Result<OwnedFd> {
+    // SAFETY: These calls close nothing and touch no memory. They fail if the number is no descriptor.
+    let copy = unsafe {
+        libc::fcntl(number, libc::F_SETFD, libc::FD_CLOEXEC);
+        libc::fcntl(number, libc::F_DUPFD_CLOEXEC, 0)
+    };
+    if copy < 0 {
+        return Err(io::Error::last_os_error());
+    }
+    // SAFETY: The descriptor is new, so it has no other owner.
+    Ok(unsafe { OwnedFd::from_raw_fd(copy) })
 }

@@ -21,7 +21,6 @@ mod operations;
 mod suite;
 mod statistics;
 
-pub mod maelstrom;
 mod dispatch;
 
 #[cfg(test)]
@@ -33,6 +32,7 @@ pub use world::LiveWorld;
 
 pub use rashomon_backends::Config;
 pub use rashomon_net::connections::fuzz_packets;
+pub use rashomon_net::pipes;
 pub use rashomon_net::tun::{MachineCounters, check as check_tun, try_out as try_tun};
 pub use rashomon_node as reference_node;
 pub use rashomon_process::control::NodeCounters;

@@ -23,6 +23,6 @@ pub struct Statistics {
     pub machines: BTreeMap<NodeId, MachineCounters>,
     /// Messages dropped because their sender or receiver is not an endpoint of the run.
     pub strays: u64,
-    /// Requests to Maelstrom's services, and their replies, in a world that has them.
+    /// Requests to Maelstrom's services, and their replies, if the nodes can use those.
     pub service_messages: Option<u64>,
 }

@@ -80,7 +80,7 @@ impl Network {
         scratch: &Path,
     ) -> Result<(), WorldError> {
         if self.kind != FabricKind::Tun {
-            self.is_bypassed = !nodes.is_empty();
+            self.is_bypassed = !nodes.is_empty() && self.fabric.pipes().is_none();
         } else if !nodes.is_empty() {
             self.localhosts = Localhosts::start(nodes, clients, &self.fabric);
             self.install_names(nodes, clients, scratch).map_err(doing("giving the nodes their names"))?;
@@ -132,7 +132,8 @@ impl Network {
 
     /// Returns an error if the fabric cannot apply a rule to one of these links.
     pub fn check_links(&self, links: &[Link]) -> Result<(), WorldError> {
-        match links.iter().find(|link| self.kind == FabricKind::Loopback && link.is_of_clients()) {
+        let is_relay = self.kind == FabricKind::Loopback && self.fabric.pipes().is_none();
+        match links.iter().find(|link| is_relay && link.is_of_clients()) {
             Some(link) => {
                 let reason = format!("messages on {link} do not pass the relay");
                 Err(WorldError::Node { node: link.from.max(link.to), reason })
@@ -241,6 +242,7 @@ mod tests {
             decisions: Seed(1),
             clock: Tracer::off().clock(),
             tracer: Tracer::off(),
+            pipes: None,
             trap: None,
             packets: None,
             tracker: None,

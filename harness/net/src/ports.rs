@@ -2,17 +2,22 @@
 
 use std::fmt::Debug;
 use std::io;
+use std::time::Duration;
 
-use rashomon_core::Link;
+use rashomon_core::{Link, NodeId};
 use rashomon_process::poller::Poller;
 
 /// The sockets or devices through which messages reach the harness and leave it.
 pub(crate) trait Ports: Debug + Send + 'static {
+    /// Whether the messages are Maelstrom's lines of JSON. They have no checksum, so a damaged one is dropped.
+    const HAS_LINES: bool = false;
+
     /// Adds each port to a poller, with its number as the token.
     fn register(&self, poller: &Poller) -> io::Result<()>;
 
-    /// Receives the next message that waits at a port.
-    fn receive(&mut self, port: usize, buffer: &mut [u8]) -> io::Result<Received>;
+    /// Receives the next message that waits at a port. The buffer has room for any packet. New ports are added
+    /// to `poller`.
+    fn receive(&mut self, port: usize, buffer: &mut Vec<u8>, poller: &Poller) -> io::Result<Received>;
 
     /// Passes a message to the receiver of its link.
     fn send(&mut self, link: Link, message: &[u8]) -> io::Result<()>;
@@ -28,6 +33,19 @@ pub(crate) trait Ports: Debug + Send + 'static {
     fn accepts(_message: &[u8]) -> Option<u16> {
         None
     }
+
+    /// How long a message of this link takes without a fault. `sequence` is its number on that link.
+    fn latency(&self, _link: Link, _sequence: u64) -> Duration {
+        Duration::ZERO
+    }
+
+    /// Which start of a node is connected, if the ports know that.
+    fn incarnation(&self, _node: NodeId) -> Option<u32> {
+        None
+    }
+
+    /// Passes on what `send` has only queued.
+    fn flush(&mut self) {}
 }
 
 /// The result of reading from a port.
@@ -35,6 +53,10 @@ pub(crate) trait Ports: Debug + Send + 'static {
 pub(crate) enum Received {
     /// A message of this link and length.
     Message(Link, usize),
+    /// A message of this length that the harness sends to a node. No fault affects it.
+    OfService(NodeId, usize),
+    /// A message that needs no forwarding.
+    Handled,
     /// A message that is not between two endpoints of the run. It is dropped and counted.
     Stray,
     /// No message is waiting at the port.

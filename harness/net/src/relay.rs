@@ -70,7 +70,7 @@ impl Ports for Relay {
             .try_for_each(|(token, port)| poller.add(&port.socket, token, Interest::READABLE))
     }
 
-    fn receive(&mut self, port: usize, buffer: &mut [u8]) -> io::Result<Received> {
+    fn receive(&mut self, port: usize, buffer: &mut Vec<u8>, _: &Poller) -> io::Result<Received> {
         let Port { link, socket, sender, .. } = &self.ports[port];
         loop {
             return match socket.recv_from(buffer) {

@@ -3,9 +3,9 @@
 use std::borrow::Cow;
 use std::collections::BTreeMap;
 
-use rashomon_core::{DiskKind, Disruption, FabricKind, Family, Fault, FaultKind, Link, Need, NodeId, Target};
+use rashomon_core::{DiskKind, Disruption, FabricKind, Fault, FaultKind, Link, Need, NodeId, Target};
 
-use crate::{Machine, System, SystemKind};
+use crate::{Machine, System};
 
 /// A message that explains why a world cannot inject some faults, and what the user can change to get them.
 type Unsupported = Cow<'static, str>;
@@ -85,13 +85,6 @@ impl Capabilities {
         if environment != Environment::Processes {
             return world;
         }
-        if let SystemKind::Maelstrom = system.kind {
-            let refusal = |kind| Some((kind, refusal_of_maelstrom(kind)?.to_owned()));
-            return Capabilities {
-                refusals: Some(FaultKind::builtin().filter_map(refusal).collect()),
-                ..world
-            };
-        }
         if let refusals @ Some(_) = system.declared.refusals.clone() {
             let client_links = Err("the links of clients to pods and hosts cannot be cut".into());
             let crash_points = Err("pods and hosts have none".into());
@@ -110,7 +103,7 @@ impl Capabilities {
             world.threads = (machine.check_threads)().map_err(Cow::Owned);
             world.clocks = (machine.check_clocks)().map_err(Cow::Owned);
         }
-        if fabric == FabricKind::Loopback {
+        if fabric == FabricKind::Loopback && !system.speaks_maelstrom() {
             world.client_links = Err(Cow::Borrowed(
                 "on the loopback network, requests of clients do not pass the harness; they do with `--fabric tun`, and in a simulation",
             ));
@@ -142,20 +135,6 @@ impl Capabilities {
         };
         support.clone().map_err(Cow::into_owned)
     }
-}
-
-/// Why a program for Maelstrom cannot get a fault, if it cannot.
-fn refusal_of_maelstrom(kind: FaultKind) -> Option<&'static str> {
-    Some(match kind {
-        _ if kind.spec().family == Family::Disk || kind.needs_own_disk() => {
-            "the harness does not control the disk of the program"
-        }
-        FaultKind::SlowNode => "the harness does not control the speed of the program",
-        _ if kind.spec().needs == Need::Clocks => "the program uses the clock of this machine",
-        FaultKind::Membership => "the protocol has no request that changes the members of a cluster",
-        _ if kind.is_operational() => "it needs a program with a system file",
-        _ => return None,
-    })
 }
 
 /// Whether a fault of a plan names the clients.

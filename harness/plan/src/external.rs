@@ -29,6 +29,10 @@ pub struct ProgramInfo {
     pub needs_tun: bool,
     /// Whether its nodes cannot be reached from that network, like hosts and pods.
     pub needs_loopback: bool,
+    /// Whether its nodes speak Maelstrom's protocol, so that all their messages pass the harness.
+    pub speaks_maelstrom: bool,
+    /// Whether the file sets `settle`.
+    pub(crate) has_settle: bool,
     /// Whether some nodes run on other hosts, where the harness does not see them crash.
     pub has_hosts: bool,
     /// Whether some nodes are pods.

@@ -64,29 +64,33 @@ mod points {
         #[serde(default)]
         blackholes: u32,
         #[serde(default)]
+        pauses: u32,
+        #[serde(default)]
         misses: u32,
     }
 
     pub(super) fn serialize<S: Serializer>(all: &PointCoverage, serializer: S) -> Result<S::Ok, S::Error> {
-        let rows =
-            all.iter().map(|(point, Tries { kills, power_offs, resets, stalls, blackholes, misses })| Row {
+        let rows = all.iter().map(
+            |(point, Tries { kills, power_offs, resets, stalls, blackholes, pauses, misses })| Row {
                 point: point.clone(),
                 kills,
                 power_offs,
                 resets,
                 stalls,
                 blackholes,
+                pauses,
                 misses,
-            });
+            },
+        );
         Listing { points: rows.collect() }.serialize(serializer)
     }
 
     pub(crate) fn deserialize<'de, D: Deserializer<'de>>(deserializer: D) -> Result<PointCoverage, D::Error> {
         let mut all = PointCoverage::default();
-        for Row { point, kills, power_offs, resets, stalls, blackholes, misses } in
+        for Row { point, kills, power_offs, resets, stalls, blackholes, pauses, misses } in
             Listing::deserialize(deserializer)?.points
         {
-            all.record(&point, Tries { kills, power_offs, resets, stalls, blackholes, misses });
+            all.record(&point, Tries { kills, power_offs, resets, stalls, blackholes, pauses, misses });
         }
         Ok(all)
     }

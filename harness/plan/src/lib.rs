@@ -20,6 +20,7 @@ mod capabilities;
 mod support;
 mod check;
 
+mod availability;
 mod avoidance;
 mod clocks;
 mod derives;
@@ -29,6 +30,7 @@ mod input;
 mod kinds;
 mod known;
 mod learned;
+pub mod maelstrom;
 mod measure;
 mod mixes;
 mod nemesis;
@@ -42,6 +44,7 @@ pub mod secrets;
 mod shell;
 mod timetable;
 
+pub use availability::Availability;
 pub use avoidance::Avoidance;
 pub use capabilities::Environment;
 pub use check::{LEAST_LATE, exists};

@@ -209,6 +209,7 @@ impl TryFrom<NemesisFile> for Nemesis {
             clients: file.clients,
             late: file.late,
             no_slow_disk: file.no_slow_disk,
+            pauses_at_messages: false,
             learned: file.learned,
             ..Random::default()
         };

@@ -16,7 +16,8 @@ use rashomon_results::UntestedFault;
 use crate::capabilities::Capabilities;
 use crate::support::Cluster;
 use crate::{
-    Clocks, Input, Learned, MaxDown, Measure, Mixes, Nemesis, PlanError, PlanFile, Simulation, System, check,
+    Availability, Clocks, Input, Learned, MaxDown, Measure, Mixes, Nemesis, PlanError, PlanFile, Simulation,
+    System, check,
 };
 
 /// A valid plan: every name in it exists, and every number is in its range. It can be read like its
@@ -58,6 +59,8 @@ pub struct Values {
     pub mixes: Mixes,
     /// What is measured, and its limits.
     pub measure: Option<Measure>,
+    /// The share of the operations that must succeed.
+    pub availability: Option<Availability>,
     /// The seed of all random decisions.
     pub seed: Seed,
     /// How real processes are connected.
@@ -178,10 +181,14 @@ impl Plan {
         self.system.tolerates.and_then(|tolerates| tolerates(&setup?).ok()).unwrap_or_default()
     }
 
+    /// The nodes, in order.
+    pub fn node_ids(&self) -> Vec<NodeId> {
+        self.system.node_ids(self.nodes)
+    }
+
     /// The roles of the nodes.
     pub fn roles(&self) -> Roles {
-        Roles::assign(&self.system.roles, &NodeId::first(self.nodes))
-            .expect("a plan has enough nodes for every role")
+        Roles::assign(&self.system.roles, &self.node_ids()).expect("a plan has enough nodes for every role")
     }
 
     /// The kinds of fault in the plan.
@@ -212,6 +219,7 @@ impl Plan {
             workload_options: self.mix.into(),
             mixes: Some(self.mixes.clone()).filter(|mixes| *mixes != Mixes::default()),
             measure: self.measure,
+            availability: self.availability,
             seed: Some(self.seed.0),
             // For programs, always store the fabric, since the default depends on the machine.
             fabric: Some(self.fabric)

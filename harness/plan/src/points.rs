@@ -28,6 +28,11 @@ pub fn is_first_start(point: Option<&Point>) -> bool {
 }
 
 impl System {
+    /// Whether the harness gets each message as a whole, and not as a part of a TCP connection.
+    pub fn has_whole_messages(&self) -> bool {
+        !self.kind.is_program() || self.speaks_maelstrom()
+    }
+
     /// The smallest cluster of this system in which a kind of fault can reveal a bug.
     pub(crate) fn min_nodes(&self, kind: FaultKind) -> u16 {
         if kind.is_connection() && self.declared.has_client_program { 1 } else { kind.spec().min_nodes }
@@ -83,10 +88,12 @@ impl super::Random {
     /// The kinds that the adaptive nemesis tries at message points, the cheapest first.
     pub fn round_kinds(&self) -> Vec<FaultKind> {
         let Some(options) = self.adaptive() else { return Vec::new() };
-        let is_selected = options.only.contains(&round_name(FaultKind::Kill));
+        let is_selected =
+            [FaultKind::Kill, FaultKind::Pause].iter().any(|kind| options.only.contains(&round_name(*kind)));
         let has_rounds = options.search || is_selected || self.kinds.iter().any(|kind| kind.is_connection());
         let all = [FaultKind::Reset, FaultKind::Stall, FaultKind::Kill, FaultKind::Blackhole];
-        all.into_iter().filter(|kind| has_rounds && self.kinds.contains(kind)).collect()
+        let pause = self.pauses_at_messages.then_some(FaultKind::Pause);
+        all.into_iter().chain(pause).filter(|kind| has_rounds && self.kinds.contains(kind)).collect()
     }
 }
 
@@ -139,16 +146,19 @@ pub(super) fn fits(point: &Point, kind: FaultKind, cluster: Cluster<'_>) -> Resu
             Some("only `reset` can wait for `after-reply-to`")
         }
         Point::Message(_) if !point.takes(kind) => {
-            Some("only `reset`, `stall`, `blackhole`, `kill` and `power-off` can wait for a message")
+            Some("only `reset`, `stall`, `blackhole`, `pause`, `kill` and `power-off` can wait for a message")
         }
-        Point::Message(_) if matches!(system.kind, SystemKind::Maelstrom | SystemKind::Service) => {
+        Point::Message(_) if kind == FaultKind::Pause && !system.has_whole_messages() => {
+            Some("`pause` cannot wait for a message of a TCP connection; use `stall`")
+        }
+        Point::Message(_) if matches!(system.kind, SystemKind::Service) => {
             Some("this kind of run cannot hold a message")
         }
         Point::Message(point)
-            if !system.kind.is_program()
+            if system.has_whole_messages()
                 && (point.role != MessageRole::Request || point.port.is_some() || point.during.is_some()) =>
         {
-            Some("every message of a reference system is a `request`, and has no port or phase")
+            Some("every message of this system is a `request`, and has no port or phase")
         }
         Point::Message(point) if point.during == Some(NodePhase::FirstStart) => {
             Some("`during` of a message is `recovery` or `serving`")
@@ -165,7 +175,7 @@ pub(super) fn fits(point: &Point, kind: FaultKind, cluster: Cluster<'_>) -> Resu
                     Err("faults hit the connections of clients only with [client.command]".to_owned())
                 }
                 Some(name) => Err(rashomon_core::unknown("role", name, roles())),
-                None if system.kind.is_program() => world.supports(FaultKind::Reset, false),
+                None if !system.has_whole_messages() => world.supports(FaultKind::Reset, false),
                 None => Ok(()),
             };
         }

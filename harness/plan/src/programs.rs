@@ -1,6 +1,6 @@
 //! What an external program adds to a plan: its tests, its workloads, its faults and the limits of its roles.
 
-use rashomon_core::{DataLoss, FaultKind, NodeId, Roles, Target, TestCommand};
+use rashomon_core::{DataLoss, FabricKind, FaultKind, Roles, Target, TestCommand};
 
 use crate::capabilities::Capabilities;
 use crate::support::only_custom;
@@ -65,6 +65,12 @@ impl Plan {
                 || self.kinds().iter().any(|kind| kind.spec().destroys == DataLoss::Unsynced))
     }
 
+    /// Whether the nodes are programs on this machine that talk to each other directly. They get no network
+    /// faults, and may have the same ports as those of another run.
+    pub fn bypasses_harness(&self) -> bool {
+        self.fabric == FabricKind::Loopback && !self.system.has_whole_messages()
+    }
+
     /// Whether all runs of the plan use the same cluster, so that only one can run at a time.
     pub fn is_exclusive(&self) -> bool {
         self.system.declared.is_exclusive
@@ -98,7 +104,7 @@ pub(super) fn supports_at(
     system: &System,
     nodes: u16,
 ) -> Result<(), String> {
-    let roles = Roles::assign(&system.roles, &NodeId::first(nodes)).map_err(|error| error.0)?;
+    let roles = Roles::assign(&system.roles, &system.node_ids(nodes)).map_err(|error| error.0)?;
     if !system.kind.is_program() {
         return Ok(());
     }

@@ -28,6 +28,8 @@ pub struct Random {
     pub late: Option<Duration>,
     /// Whether `power-off` comes without the `slow-disk` that usually precedes it.
     pub no_slow_disk: bool,
+    /// Whether a search also tries `pause` at message points. This follows from the system, and is not stored.
+    pub pauses_at_messages: bool,
     /// What earlier runs have observed.
     pub learned: Learned,
 }
@@ -116,8 +118,17 @@ impl Random {
 
     /// Whether the plan leaves open how the faults are timed and aimed.
     pub(crate) fn names_only_kinds(&self) -> bool {
-        let Random { kinds: _, named: _, no_slow_disk: _, max_down: _, pacing, clients, late, learned } =
-            self;
+        let Random {
+            kinds: _,
+            named: _,
+            no_slow_disk: _,
+            pauses_at_messages: _,
+            max_down: _,
+            pacing,
+            clients,
+            late,
+            learned,
+        } = self;
         *pacing == Pacing::default() && !clients && late.is_none() && *learned == Learned::default()
     }
 

@@ -49,11 +49,18 @@ pub(crate) struct Obstacle {
 }
 
 impl Cluster<'_> {
+    /// The nodes, in order.
+    pub(crate) fn ids(self) -> Vec<NodeId> {
+        self.system.node_ids(self.nodes)
+    }
+
     /// All reasons against a fault, the hardest first.
     pub(crate) fn obstacles(self, kind: FaultKind, reach: Reach) -> Vec<Obstacle> {
         let Cluster { system, nodes, world } = self;
         let (name, spec) = (&system.name, kind.spec());
         let is_small = nodes < system.min_nodes(kind);
+        // A program for Maelstrom need not say that it stores its state. A user who names a fault says so.
+        let may_be_durable = system.speaks_maelstrom();
         let mut all = Vec::new();
         let mut add = |cause, reason: String| all.push(Obstacle { cause, reason });
         if let Some(reason) = lacking_role(kind, system, world) {
@@ -77,7 +84,7 @@ impl Cluster<'_> {
         }
         if (spec.family == Family::Disk || spec.destroys != DataLoss::None) && !system.durable {
             add(
-                Cause::Cluster,
+                if may_be_durable { Cause::Pointless } else { Cause::Cluster },
                 format!("{kind} needs a system that stores its state on disk; {name} does not"),
             );
         }
@@ -85,7 +92,7 @@ impl Cluster<'_> {
         {
             add(Cause::Unpromised, format!("{name} does not promise to survive `{kind}`: {reason}"));
         }
-        let roles = || Roles::assign(&system.roles, &NodeId::first(nodes));
+        let roles = || Roles::assign(&system.roles, &self.ids());
         if kind.wipes_disk() && (is_small || !roles().is_ok_and(|roles| !roles.wipeable().is_empty())) {
             let hint = if system.kind.is_program() {
                 " with this number of nodes; see `survives-wipes`"
@@ -96,7 +103,8 @@ impl Cluster<'_> {
         }
         // Without a disk, a kill loses what clients have written, and that is no bug.
         if kind.ends_process() && !system.durable && system.has_workload() {
-            let loses_all = system.kind.is_program() && (nodes == 1 || reach == Reach::AnyNodes);
+            let loses_all =
+                system.kind.is_program() && !may_be_durable && (nodes == 1 || reach == Reach::AnyNodes);
             let advice = "a script can target a part of a cluster";
             let reason =
                 format!("{kind} would lose the data of {name}, which has `durable = false`; {advice}");
@@ -155,6 +163,9 @@ fn lacking_role(kind: FaultKind, system: &System, world: &Capabilities) -> Optio
             format!("{kind} needs `upgrade-to` in the system file, with the name of a variant")
         }
         FaultKind::Membership if program.is_some() => format!("{kind} needs a role with `join` and `leave`"),
+        _ if kind.is_connection() && system.speaks_maelstrom() => {
+            format!("{kind} needs TCP, and the nodes of {} use pipes", system.name)
+        }
         _ if kind.is_connection() => format!("{kind} needs TCP, and the nodes of {} use UDP", system.name),
         _ if kind.is_operational() => {
             format!("{kind} is a fault of programs, and {} is a reference system", system.name)

@@ -37,8 +37,6 @@ pub enum SystemKind {
         /// The parsed file.
         program: Arc<ProgramFile>,
     },
-    /// A program that speaks Maelstrom's protocol.
-    Maelstrom,
     /// A service that a test starts itself, and reaches with its own async client.
     Service,
 }
@@ -64,10 +62,7 @@ impl SystemKind {
     pub fn external(&self) -> Option<&dyn ExternalProgram> {
         match self {
             SystemKind::Program { program, .. } => Some(program.as_ref()),
-            SystemKind::Reference(_)
-            | SystemKind::ReferenceAsBlackBox(_)
-            | SystemKind::Maelstrom
-            | SystemKind::Service => None,
+            SystemKind::Reference(_) | SystemKind::ReferenceAsBlackBox(_) | SystemKind::Service => None,
         }
     }
 }
@@ -265,9 +260,14 @@ impl System {
         reported.or_else(|| (!images.is_empty()).then(|| Vec::from_iter(images).join(", ")))
     }
 
+    /// The nodes of a cluster of this size, in order. Those of a program for Maelstrom begin with `n0`.
+    pub fn node_ids(&self, count: u16) -> Vec<NodeId> {
+        NodeId((!self.speaks_maelstrom()).into()).and_following(count)
+    }
+
     /// The names of the nodes, if this is a program with several roles.
     pub fn names(&self) -> NodeNames {
-        let roles = Roles::assign(&self.roles, &NodeId::first(self.nodes));
+        let roles = Roles::assign(&self.roles, &self.node_ids(self.nodes));
         match roles {
             Ok(roles) if self.kind.is_program() => NodeNames::new(&roles),
             _ => NodeNames::default(),
@@ -285,7 +285,7 @@ impl System {
 
     /// The setup of a cluster without bugs. `None` if the roles do not fit this number of nodes.
     pub fn setup(&self, nodes: u16, options: &Map<String, Value>) -> Option<Setup> {
-        let nodes = NodeId::first(nodes);
+        let nodes = self.node_ids(nodes);
         let roles = Roles::assign(&self.roles, &nodes).ok()?;
         Some(Setup { me: *nodes.first()?, nodes, roles, bugs: Vec::new(), options: options.clone() })
     }
@@ -343,7 +343,7 @@ mod tests {
     fn delay(options: &[(&str, u64)]) -> u128 {
         let info = SystemInfo { options: &[PING, DEAD, COPIES], ..SystemInfo::DEFAULT };
         let options = options.iter().map(|&(name, value)| (name.to_owned(), value.into())).collect();
-        System::new(SystemKind::Maelstrom, &info)
+        System::new(SystemKind::Service, &info)
             .delay_with(Duration::from_millis(40), &options, 12)
             .as_millis()
     }
@@ -353,7 +353,7 @@ mod tests {
         let info = SystemInfo { options: &[PING, DEAD, COPIES], ..SystemInfo::DEFAULT };
         let timeout = |name: &str, value: u64| {
             let options = [(name.to_owned(), value.into())].into_iter().collect();
-            let system = Arc::new(System::new(SystemKind::Maelstrom, &info)).with_options(&options);
+            let system = Arc::new(System::new(SystemKind::Service, &info)).with_options(&options);
             system.with_options(&options).recovery.timeout.as_secs()
         };
         assert_eq!([100, 900, 2700, u64::MAX].map(|dead| timeout("dead", dead)), [10, 10, 30, 1000]);

@@ -1,4 +1,4 @@
-//! The life cycle of a node's process, shared by the live world and the Maelstrom world.
+//! The life cycle of a node's process.
 //!
 //! | method | state before | state after |
 //! |---|---|---|

@@ -28,6 +28,8 @@ pub enum Notice {
         /// The line.
         line: OutputLine,
     },
+    /// A node reads its messages so slowly that further ones are dropped.
+    Overload(NodeId),
     /// A process of this node ended.
     Exit(NodeId),
     /// A node of a program has gained (`true`) or lost (`false`) leadership. The number says which start of
@@ -59,7 +61,7 @@ pub enum OutputLine {
     Probe(u64, ProbeRecord),
     /// A control message, such as the report that the node is ready.
     Report(Report),
-    /// Neither a probe nor a report. The text is the beginning of the line.
+    /// Neither a probe, a report nor a message. The text has the beginning of the line.
     Invalid(String),
 }
 

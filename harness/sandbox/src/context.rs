@@ -47,6 +47,10 @@ impl NodeCommands for NodeContext<'_> {
         let line = self.command(command);
         match self.process().and_then(|process| process.workdir.as_ref()) {
             Some(workdir) => line.moved_to(self.expand(workdir).as_ref(), self.plain),
+            // Maelstrom gives a program no other place for its files.
+            None if self.program.client.maelstrom().is_some() => {
+                line.moved_to(self.value("dir").as_ref(), self.plain)
+            }
             None => line,
         }
     }

@@ -10,9 +10,9 @@ use std::sync::mpsc::Sender;
 use std::thread::JoinHandle;
 use std::time::{Duration, Instant};
 
-use rashomon_core::{NodeId, Time, excerpt};
+use rashomon_core::{NodeId, Time, excerpt, inert};
 use rashomon_disk::Control;
-use rashomon_linux::tree;
+use rashomon_linux::{inheritance, tree};
 use rashomon_process::clock::Clock;
 use rashomon_process::control::Order;
 use rashomon_process::logging::OrLog;
@@ -21,6 +21,7 @@ use rashomon_process::notice::{Notice, Notices};
 use rashomon_process::output::{PipeReader, SUPERVISOR_PREFIX, piped, pipes};
 use rashomon_process::subprocess::Subprocess;
 use rashomon_process::trace::Tracer;
+use rashomon_user_text::secrets;
 use rustix::io::Errno;
 use rustix::process::{Pid, Signal, pidfd_send_signal};
 
@@ -54,6 +55,8 @@ pub struct StartRequest<'a> {
     pub shared: Option<&'a Control>,
     /// Watches the node's output.
     pub watch: &'a LogWatch,
+    /// Whether the node's log is also printed.
+    pub prints_log: bool,
     /// Receives the node's log and events.
     pub tracer: &'a Tracer,
     /// The clock of the run.
@@ -82,8 +85,14 @@ pub struct NodeProcess {
 }
 
 impl NodeProcess {
-    /// Spawns a node on its machine. Its output and its end are reported to `notices`.
-    pub fn launch(machine: &Machine, launch: &StartRequest<'_>, notices: Notices) -> io::Result<NodeProcess> {
+    /// Spawns a node on its machine. Its output and its end are reported to `notices`. It inherits the
+    /// descriptors that [`SupervisedProgram::pipes`] names.
+    pub fn launch(
+        machine: &Machine,
+        launch: &StartRequest<'_>,
+        inherited: Vec<OwnedFd>,
+        notices: Notices,
+    ) -> io::Result<NodeProcess> {
         let StartRequest { executable, system, node, incarnation, dir, program, watch, clock, .. } = *launch;
         let sdk = sdk::Output { node, dir, incarnation, watch: launch.watch, clock: launch.clock };
         let sdk =
@@ -93,13 +102,18 @@ impl NodeProcess {
         let watch = watch_lines(node, incarnation, watch.clone(), signals, tracer, clock, notices.clone());
         let ready =
             program.and_then(|program| program.ready.as_ref()?.witness(dir.join("stderr.log"), clock));
+        let prints_log = launch.prints_log;
         let watch = move |line: &str| {
             watch(line);
+            if prints_log && !line.starts_with(SUPERVISOR_PREFIX) {
+                eprintln!("{node}: {}", inert(&secrets::redact(line), false));
+            }
             if let Some(witness) = &ready {
                 witness(line);
             }
         };
         let mut command = piped(executable);
+        inherited.into_iter().for_each(|descriptor| inheritance::pass_on(&mut command, descriptor));
         let config = dir.join("config.json");
         if let Some(SupervisedProgram { command: line, .. }) = program {
             command.args(Subprocess::Supervisor(config).arguments());

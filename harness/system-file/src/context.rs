@@ -82,7 +82,8 @@ impl<'a> NodeContext<'a> {
     /// The index of the node's role, and the node's index within the role. The last role has all remaining
     /// nodes.
     pub fn position(self) -> (usize, u16) {
-        let (roles, mut role, mut index) = (&self.program.roles, 0, self.node.0 - 1);
+        let (roles, mut role, mut index) =
+            (&self.program.roles, 0, self.node.0 - self.program.first_node().0);
         while role + 1 < roles.len() && index >= roles[role].count {
             index -= roles[role].count;
             role += 1;

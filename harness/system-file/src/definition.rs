@@ -71,6 +71,8 @@ pub struct Program {
     pub isolation: Option<String>,
     /// How long the system needs to converge once all faults are healed.
     pub settle: Duration,
+    /// Whether the file sets `settle`.
+    pub has_settle: bool,
     /// The kernel setting `net.ipv4.tcp_retries2` of each node, if it is not the default.
     pub tcp_retries: Option<u16>,
     /// How long the system may take to serve clients, at startup and once all faults are healed. `None` for
@@ -80,7 +82,8 @@ pub struct Program {
     pub expected_errors: Option<Share>,
     /// How long the slowest node may take until it is ready.
     pub start_timeout: Duration,
-    /// How long an operation of a client may take. Zero without a `[client]`.
+    /// How long an operation of a client may take. Zero without a `[client]`, and for
+    /// `[client.maelstrom]`, where it depends on the workload.
     pub timeout: Duration,
     /// The sizes of values, with their place in the file. `None` if values are sent as numbers.
     pub value_size: Option<(ValueSize, ProgramError)>,

@@ -14,6 +14,16 @@ use super::plain_paths::PlainPaths;
 use super::{BackendCapabilities, Program};
 
 impl Program {
+    /// The first node. Programs for Maelstrom may rely on the name `n0`.
+    pub fn first_node(&self) -> NodeId {
+        NodeId(self.client.maelstrom().is_none().into())
+    }
+
+    /// The nodes of a cluster of this size, in order.
+    pub fn node_ids(&self, count: u16) -> Vec<NodeId> {
+        self.first_node().and_following(count)
+    }
+
     /// The program's roles. The node count can vary only if there is a single role and the harness starts its
     /// nodes.
     pub fn role_infos(&self) -> Vec<rashomon_core::Role> {
@@ -23,6 +33,7 @@ impl Program {
                 if is_started && self.roles.len() == 1 { (1, u16::MAX) } else { (role.count, role.count) };
             let builtin = FaultKind::builtin()
                 .filter(|kind| kind.is_operational())
+                .filter(|kind| !kind.is_connection() || self.client.maelstrom().is_none())
                 .filter(|kind| is_started && (*kind != FaultKind::RollingUpgrade || self.upgrade.is_some()))
                 .chain(role.launch.remote_faults().iter().copied());
             let custom = self
@@ -161,7 +172,7 @@ impl Program {
     /// order of the nodes. `nodes` is the size of the cluster.
     pub fn users_of(&self, mount: &Mount, nodes: u16) -> Vec<MountUser<'_>> {
         let (addresses, mut users) = (NodeAddresses::new(), Vec::new());
-        for node in NodeId::first(nodes).into_iter().filter(|_| mount.origin().is_some()) {
+        for node in self.node_ids(nodes).into_iter().filter(|_| mount.origin().is_some()) {
             for program in std::iter::once(self).chain(self.upgrade.as_deref()) {
                 let role = &program.roles[NodeContext {
                     program,

@@ -17,7 +17,7 @@ const MAX_VERSION: u64 = 200;
 #[derive(Clone, Debug)]
 pub(super) struct Installation {
     /// Why the command of a node or of clients cannot be executed.
-    missing: Option<ProgramError>,
+    pub(super) missing: Option<ProgramError>,
     /// The command that prints the version, and the error if it prints nothing.
     version: Option<(Vec<String>, ProgramError)>,
     /// The command that installs the program.

@@ -10,6 +10,7 @@
 
 mod definition;
 mod description;
+mod executable;
 mod installation;
 mod localhost;
 mod sources;
@@ -50,6 +51,7 @@ pub use image::{ExportImage, HealthCheck, Image, ImageConfig, check_engine};
 pub use installation::local_command;
 pub use localhost::{SharedPorts, shared_ports};
 pub use plain_paths::{PlainPaths, is_plain_path};
+pub use rashomon_adapters::maelstrom::{Distribution, Topology};
 pub use rashomon_adapters::{ClientProtocol, ValueSize};
 pub use rashomon_user_text::fields::ProgramError;
 pub use sources::{Sources, relative};

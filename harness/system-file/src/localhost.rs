@@ -143,7 +143,7 @@ impl<'a> NodeContext<'a> {
             client if client.needs_http_port() => &[],
             ClientProtocol::Adapter(adapter) => adapter.base().map_or(&[], std::slice::from_ref),
             ClientProtocol::Command(words) => words,
-            ClientProtocol::Stdio | ClientProtocol::None => &[],
+            ClientProtocol::Stdio | ClientProtocol::Maelstrom(_) | ClientProtocol::None => &[],
         }
     }
 }
@@ -163,7 +163,7 @@ mod tests {
              read = {{ get = '/', value = '' }}\nwrite = {{ put = '/' }}"
         );
         let program = &parse(&text).unwrap();
-        let addresses = &example_addresses(program.nodes);
+        let addresses = &example_addresses(&program.node_ids(program.nodes));
         let context = |node: &NodeId| NodeContext {
             program,
             addresses,

@@ -101,15 +101,16 @@ impl FileTemplate {
 }
 
 /// Made-up addresses, for expanding placeholders before any node runs.
-pub fn example_addresses(nodes: u16) -> NodeAddresses {
-    (1..=nodes).map(|node| (NodeId(node), Ipv4Addr::new(10, 77, 0, node as u8))).collect()
+pub fn example_addresses(nodes: &[NodeId]) -> NodeAddresses {
+    nodes.iter().map(|node| (*node, Ipv4Addr::new(10, 77, 0, node.0 as u8))).collect()
 }
 
 /// Renders every file, so that a mistake shows before anything runs. Marks the roles whose files name
 /// `{shared}`.
 pub(super) fn try_out(program: &mut Program) -> Result<(), ProgramError> {
-    let addresses = example_addresses(program.nodes);
-    for node in NodeId::first(program.nodes) {
+    let nodes = program.node_ids(program.nodes);
+    let addresses = example_addresses(&nodes);
+    for node in nodes {
         let context = NodeContext {
             program,
             addresses: &addresses,

@@ -57,7 +57,7 @@ pub(crate) fn proven_part(row: Verdict, rules: &Rules, record: &Record) -> Verdi
     let has_stalled =
         record.settling.clone().is_some_and(|span| starvation::may_delay(span, rules.guarantees, record));
     // Stalls can cut off a replica or a worker, but they do not hide a key at the node that has stored it.
-    let has_no_lag = rules.nodes() == 1 && rules.settle.is_zero();
+    let has_no_lag = rules.nodes().len() == 1 && rules.settle.is_zero();
     let may_appear =
         |name: &str| is_provisional(&row, name) && !(has_no_lag && AWAITED_LOSSES.contains(&name));
     let may_be_late = row.valid == Validity::Invalid

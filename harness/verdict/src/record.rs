@@ -263,7 +263,7 @@ pub struct Record {
     pub connections: Vec<(Link, u16)>,
     /// The faults that the run has left out, and those that could not affect all of a node's data.
     pub untested: Vec<UntestedFault>,
-    /// In a Maelstrom test, the number of messages to and from Maelstrom's own services.
+    /// For a program for Maelstrom, the number of messages to and from Maelstrom's own services.
     pub service_messages: Option<u64>,
     /// Notes to show with the verdict.
     pub notes: Vec<Note>,

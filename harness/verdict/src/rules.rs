@@ -9,7 +9,7 @@ use rashomon_checkers::isolation::Level;
 use rashomon_core::{
     AnyProbe, FaultKind, FaultName, Invariant, NodeId, NodeNames, Origin, Role, RoleInfo, Roles,
 };
-use rashomon_plan::{KnownEntry, Plan};
+use rashomon_plan::{Availability, KnownEntry, Plan};
 use serde::{Deserialize, Serialize};
 
 use crate::Record;
@@ -44,6 +44,8 @@ pub struct Rules {
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub(crate) stretch: bool,
     pub(crate) is_program: bool,
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub(crate) speaks_maelstrom: bool,
     pub(crate) is_durable: bool,
     /// Whether a fault or a scenario may end a process.
     pub(crate) may_restart: bool,
@@ -101,6 +103,7 @@ impl Rules {
             time_limit: (plan.clocks.is_time_limit_set && plan.measure.is_none()).then_some(plan.time_limit),
             stretch: plan.clocks.stretch,
             is_program: system.kind.is_program(),
+            speaks_maelstrom: system.speaks_maelstrom(),
             is_durable: system.durable,
             may_restart: !plan.scenarios.is_empty()
                 || kinds.iter().any(|kind| kind.ends_process() || kind.is_custom() || kind.is_connection()),
@@ -149,8 +152,10 @@ impl Rules {
             .any(|entry| anomaly.is_none_or(|name| entry.names(name)) && entry.fault.is_none_or(&has_fault))
     }
 
-    pub(crate) fn nodes(&self) -> u16 {
-        self.roles.iter().map(|(_, count)| *count).fold(0, u16::saturating_add)
+    /// The nodes, in order.
+    pub(crate) fn nodes(&self) -> Vec<NodeId> {
+        let count = self.roles.iter().map(|(_, count)| *count).fold(0, u16::saturating_add);
+        NodeId((!self.speaks_maelstrom).into()).and_following(count)
     }
 
     /// The roles of the nodes, if the system is an external program.
@@ -165,7 +170,7 @@ impl Rules {
             ..RoleInfo::new("", "").into()
         };
         let roles: Vec<Role> = self.roles.iter().map(role).collect();
-        Roles::assign(&roles, &NodeId::first(self.nodes())).ok()
+        Roles::assign(&roles, &self.nodes()).ok()
     }
 }
 
@@ -195,10 +200,10 @@ impl Guarantees {
     pub fn of(plan: &Plan) -> Guarantees {
         Guarantees {
             is_black_box: plan.system.kind.is_black_box(),
-            may_avoid_faults: matches!(plan.system.kind, rashomon_plan::SystemKind::Maelstrom),
+            may_avoid_faults: plan.system.speaks_maelstrom(),
             is_control_run: false,
             is_selection: !plan.selected_trials().is_empty(),
-            availability: None,
+            availability: plan.availability.map(Availability::fraction),
             recovery_time: plan.system.recovery.timeout.saturating_add(plan.system.settle),
         }
     }

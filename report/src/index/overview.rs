@@ -3,7 +3,7 @@
 use maud::{Markup, html};
 use rashomon_results::describe::{clean, counted, shortened};
 use rashomon_results::systems::{Cell, Grid, Row};
-use rashomon_results::{Case, Status, Suite};
+use rashomon_results::{Case, Status, Suite, grades};
 
 /// With more kinds of fault than this, their names are vertical.
 const MAX_HORIZONTAL: usize = 10;
@@ -24,9 +24,45 @@ pub(super) fn verdict(suite: &Suite) -> Markup {
     }
 }
 
+/// The result, the finding and the longest outage of each system.
+fn grades(grid: &Grid<'_>) -> Markup {
+    html! {
+        section #grades {
+            h2 { "Systems" }
+            div.scroll { table {
+                tr {
+                    @for heading in ["system", "result", grades::OUTAGE, "finding"] { th scope="col" { (heading) } }
+                }
+                @for row in &grid.rows {
+                    tr {
+                        th scope="row" { (clean(row.system, 60)) }
+                        (result(row))
+                        td { (grades::outage(row)) }
+                        td { (grades::finding(row)) }
+                    }
+                }
+            } }
+            p.soft { "A result links to its report; " (grades::OUTAGE_NOTE) "." }
+        }
+    }
+}
+
+fn result(row: &Row<'_>) -> Markup {
+    html! {
+        td.(row.status) {
+            @if let Some(case) = row.example() {
+                (link(case, &row.word(row.status), &case.summary))
+            } @else {
+                (row.word(row.status))
+            }
+        }
+    }
+}
+
 pub(super) fn grid(suite: &Suite) -> Markup {
     let grid = Grid::of(suite);
     html! {
+        @if grades::are_shown(suite) { (grades(&grid)) }
         section #grid {
             h2 { "Systems and faults" }
             div.scroll { table.matrix.grid.many[grid.faults.len() > MAX_HORIZONTAL] {
@@ -37,13 +73,7 @@ pub(super) fn grid(suite: &Suite) -> Markup {
                 @for row in &grid.rows {
                     tr {
                         th scope="row" { (clean(row.system, 60)) }
-                        td.(row.status) {
-                            @if let Some(case) = row.example() {
-                                (link(case, &row.word(row.status), &case.summary))
-                            } @else {
-                                (row.word(row.status))
-                            }
-                        }
+                        (result(row))
                         td { (row.cases.len()) }
                         @for kind in &grid.faults {
                             @if let Some(found) = row.cell(*kind) { (cell(row, &found)) } @else { td {} }

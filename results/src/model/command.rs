@@ -64,6 +64,11 @@ impl CommandLine {
         CommandLine { input: Some(file.display().to_string()), ..self }
     }
 
+    /// All words, without quotes.
+    pub fn words(&self) -> &[String] {
+        &self.words
+    }
+
     /// The name of Rashomon's binary. `None` for the command of a test in Rust, which runs Cargo.
     pub fn program(&self) -> Option<&str> {
         self.words.first().map(String::as_str).filter(|word| !word.contains('=') && *word != "cargo")

@@ -26,29 +26,38 @@ pub struct Tries {
     pub stalls: u32,
     /// Blackholes at the point.
     pub blackholes: u32,
+    /// Pauses at the point.
+    pub pauses: u32,
     /// How often the harness waited for a node to reach the point, and timed out.
     pub misses: u32,
 }
 
 impl Tries {
     /// The counts for a single timeout while waiting for a node to reach the point.
-    pub const MISS: Tries = Tries { kills: 0, power_offs: 0, resets: 0, stalls: 0, blackholes: 0, misses: 1 };
+    pub const MISS: Tries =
+        Tries { kills: 0, power_offs: 0, resets: 0, stalls: 0, blackholes: 0, pauses: 0, misses: 1 };
     /// The kinds of fault that can begin at a point.
-    pub const KINDS: [FaultKind; 5] =
-        [FaultKind::Kill, FaultKind::PowerOff, FaultKind::Reset, FaultKind::Stall, FaultKind::Blackhole];
+    pub const KINDS: [FaultKind; 6] = [
+        FaultKind::Kill,
+        FaultKind::PowerOff,
+        FaultKind::Reset,
+        FaultKind::Stall,
+        FaultKind::Blackhole,
+        FaultKind::Pause,
+    ];
 
     /// The counts for a single injected fault of this kind.
     pub fn one(kind: FaultKind) -> Tries {
         Tries::new(Tries::KINDS.map(|own| (own == kind).into()), 0)
     }
 
-    fn new([kills, power_offs, resets, stalls, blackholes]: [u32; 5], misses: u32) -> Tries {
-        Tries { kills, power_offs, resets, stalls, blackholes, misses }
+    fn new([kills, power_offs, resets, stalls, blackholes, pauses]: [u32; 6], misses: u32) -> Tries {
+        Tries { kills, power_offs, resets, stalls, blackholes, pauses, misses }
     }
 
     /// The number of injected faults of this kind.
     pub fn of(self, kind: FaultKind) -> u32 {
-        let counts = [self.kills, self.power_offs, self.resets, self.stalls, self.blackholes];
+        let counts = [self.kills, self.power_offs, self.resets, self.stalls, self.blackholes, self.pauses];
         Tries::KINDS.iter().position(|own| *own == kind).map_or(0, |position| counts[position])
     }
 

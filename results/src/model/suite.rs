@@ -12,7 +12,7 @@ use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
 use std::time::SystemTime;
 
-use rashomon_core::{Assertion, FaultKind, Map, Validity, Value};
+use rashomon_core::{Assertion, FaultKind, Map, Time, Validity, Value};
 use serde::{Deserialize, Serialize};
 
 use crate::model::services::ServiceTable;
@@ -22,6 +22,7 @@ use crate::model::trials::TrialResult;
 use crate::model::{assertions, findings, untested};
 use crate::store::document;
 use crate::text::describe;
+use crate::text::grades;
 use crate::{
     Baseline, CaseFaults, Change, EntryInfo, FindingGroup, Note, PointCoverage, RunFinding, RunFolder,
     RunInfo, RunVerdict, Status, StoreError, SuiteSystem, UntestedFault,
@@ -81,6 +82,9 @@ pub struct Case {
     /// The trials of a program, in their order.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub trials: Vec<TrialResult>,
+    /// See [`Totals::longest_outage`](crate::Totals::longest_outage).
+    #[serde(default, rename = "longest_outage_ns", skip_serializing_if = "Option::is_none")]
+    pub longest_outage: Option<Time>,
     /// The tested and untested kinds of fault.
     #[serde(flatten)]
     pub faults: CaseFaults,
@@ -100,6 +104,7 @@ impl Case {
             assertions: verdict.assertions.clone(),
             services: verdict.services.clone(),
             trials: verdict.trials.clone(),
+            longest_outage: verdict.totals.longest_outage,
             faults: CaseFaults::new(verdict),
             ..Case::plain(name.into(), verdict.valid, verdict.summary.clone(), verdict.info.clone())
         }
@@ -458,6 +463,16 @@ impl Suite {
             }
         }
         unreachable!("the loop ends by returning")
+    }
+
+    /// Writes the table of a search of several systems as CSV, under the name of the suite's own `file`. Returns
+    /// its path, or `None` if the suite has no such table.
+    pub fn write_grades_beside(&self, file: &Path) -> Result<Option<PathBuf>, StoreError> {
+        if !grades::are_shown(self) {
+            return Ok(None);
+        }
+        let table = file.with_extension("csv");
+        document::write_whole(&table, grades::to_csv(self).as_bytes()).map(|()| Some(table))
     }
 
     /// Writes the suite to `file`.

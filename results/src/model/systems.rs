@@ -1,8 +1,9 @@
 //! The systems of a suite, and the grid that shows what each kind of fault did to each of them.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
 
-use rashomon_core::{FaultKind, Validity};
+use rashomon_core::{FaultKind, Time, Validity};
 use serde::{Deserialize, Serialize};
 
 use crate::model::suite::too_many_vacuous;
@@ -132,6 +133,20 @@ impl<'a> Row<'a> {
     /// The case that shows the result of the system.
     pub fn example(&self) -> Option<&'a Case> {
         self.cases.iter().copied().max_by_key(|case| rank(case))
+    }
+
+    /// What was found, or why the result is unknown, in plain words. Empty for a valid system.
+    pub fn finding(&self) -> &'a str {
+        let case = self.example().filter(|_| self.status != Status::Valid);
+        case.map_or("", |case| {
+            let finding = case.findings.iter().find(|finding| finding.status() == case.status);
+            finding.map_or(&case.summary, |finding| &finding.sentence)
+        })
+    }
+
+    /// The longest outage of any case while a majority could talk, if one was measured.
+    pub fn longest_outage(&self) -> Option<Duration> {
+        self.cases.iter().filter_map(|case| case.longest_outage).max().map(|time| time.since(Time::ZERO))
     }
 
     /// The cell of a kind of fault. `None` if no case has tried it.

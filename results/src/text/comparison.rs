@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 use std::iter::once;
 use std::ops::Range;
 
+use super::csv;
 use crate::model::comparison::contrast::Contrast;
 use crate::model::comparison::rows::interval;
 use crate::model::comparison::summary::{Cell, Summary, verdict};
@@ -121,10 +122,10 @@ impl Comparison {
             let MeasuredRun { condition, system_version, seed, valid, complete, starved, readings, .. } = run;
             let value = condition.value.clone().unwrap_or_default();
             let texts = [&condition.system, system_version, &condition.workload, &value, &condition.fault];
-            let mut cells = texts.map(|text| csv_text(text)).to_vec();
+            let mut cells = texts.map(|text| csv::text(text)).to_vec();
             cells.push(format!("{},{seed},{valid},{complete},{starved}", condition.rate));
             let numbers = keys.iter().map(|key| readings.get(key).map(|reading| reading.value.to_string()));
-            let words = labels.iter().map(|name| run.labels.get(*name).map(|text| csv_text(text)));
+            let words = labels.iter().map(|name| run.labels.get(*name).map(|text| csv::text(text)));
             cells.extend(numbers.chain(words).map(Option::unwrap_or_default));
             if self.baseline.is_some() {
                 let own = changes.iter().filter(|change| change.applies_to(condition));
@@ -143,14 +144,6 @@ impl Comparison {
         }
         once(head.join(",") + ",lower_bounds\n").chain(self.runs.iter().map(line)).collect()
     }
-}
-
-/// A text as a field of CSV. A spreadsheet runs a text that begins like a formula, even in quotes, unless an
-/// apostrophe comes first.
-fn csv_text(text: &str) -> String {
-    let text = describe::clean(text, usize::MAX);
-    let is_formula = text.trim_start().starts_with(['=', '+', '-', '@']) && text.parse::<f64>().is_err();
-    format!("\"{}{}\"", if is_formula { "'" } else { "" }, text.replace('"', "\"\""))
 }
 
 /// For each key, the median of the baseline and the change of the median. Then the keys of clear changes.

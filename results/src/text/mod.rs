@@ -5,6 +5,8 @@ pub mod disruption;
 pub(crate) mod headline;
 
 pub(crate) mod comparison;
+mod csv;
+pub mod grades;
 #[cfg(feature = "junit")]
 pub mod junit;
 pub mod markdown;

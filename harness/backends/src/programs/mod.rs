@@ -69,10 +69,7 @@ impl Programs {
         Programs {
             config: Arc::clone(config),
             notices: notices.clone(),
-            states: NodeId::first(config.nodes)
-                .into_iter()
-                .map(|node| (node, ProgramState::default()))
-                .collect(),
+            states: config.node_ids().into_iter().map(|node| (node, ProgramState::default())).collect(),
             disks: Disks::new(config, clients, notices),
             containers: Containers::new(config, clients),
             possible_job: None,
@@ -204,7 +201,7 @@ impl NodeBackend for Programs {
             disk: self.disks.control(node),
             shared: self.disks.shared.control_of(node),
         };
-        local::spawn(&self.config, &self.notices, &mut nodes[node], network, Some(&supervised), timeout)
+        local::spawn(&self.config, &self.notices, &mut nodes[node], network, Some(supervised), timeout)
     }
 
     fn handle_report(&mut self, node: &mut Node, report: &Report) {

@@ -5,8 +5,8 @@ use std::ops::ControlFlow;
 use std::sync::Mutex;
 
 use clap::Args;
+use rashomon_core::FaultKind;
 use rashomon_core::shell::quoted;
-use rashomon_core::{FabricKind, FaultKind};
 use rashomon_plan::draw::describe;
 use rashomon_plan::{Environment, Mode, Plan, Values};
 use rashomon_results::{CommandLine, SearchSpace, Shard, Suite, counted};
@@ -207,8 +207,8 @@ impl Explore<'_> {
     fn search(&self, is_adaptive: bool) -> (Sweep, Results) {
         let Explore { arguments, driver, .. } = self;
         let member @ Member { first, .. } = self.member();
-        let is_limited = first.fabric == FabricKind::Loopback && first.system.kind.is_program();
-        let limits = if is_limited && !first.is_exclusive() { " (without network faults)" } else { "" };
+        let limits =
+            if first.bypasses_harness() && !first.is_exclusive() { " (without network faults)" } else { "" };
         let time = match driver.shared.budget.left() {
             Some(share) if self.selection.is_several() => format!("{:.0}s", share.as_secs_f64()),
             Some(_) | None => arguments.budget.text().unwrap_or_default(),

@@ -5,7 +5,7 @@ use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use clap::Args;
-use rashomon_core::FabricKind;
+use rashomon_core::{FabricKind, Shown};
 use rashomon_plan::{Environment, Mode, Plan, PlanError};
 use rashomon_results::{Case, CommandLine, Note, NoteKind, Status, counted};
 use rashomon_run::{FinishedRun, RunError};
@@ -99,6 +99,9 @@ pub(crate) struct TestArguments {
     pub(crate) output: OutputArguments,
     #[command(flatten)]
     pub(crate) kubernetes: KubernetesArguments,
+    /// Only `maelstrom test` has flags for this.
+    #[arg(skip)]
+    pub(crate) shown: Shown,
 }
 
 /// What the runs of one system have shown besides their cases.
@@ -147,6 +150,7 @@ pub(crate) fn run(arguments: &TestArguments) -> Result<Exit, CommandError> {
         .with_jobs(arguments.jobs.map_or(selection.default_jobs(), usize::from));
     driver.shared.keep_packets = arguments.pcap;
     driver.shared.no_trace = arguments.no_trace;
+    driver.shared.shown = arguments.shown;
     driver.shared.keep_data = arguments.keep_data;
     driver.shared.full_length = arguments.full_length;
     driver.shared.use_known = !arguments.no_known;
@@ -161,7 +165,9 @@ pub(crate) fn run(arguments: &TestArguments) -> Result<Exit, CommandError> {
         && !selection.is_several()
     {
         let plan = &selection.members[0].first;
-        let outcome = driver.run(plan, &test.command(0, plan), progress::observer(plan).as_mut());
+        // The lines of nodes and of the network would break up the live view.
+        let observer = if arguments.shown == Shown::default() { progress::observer } else { progress::log };
+        let outcome = driver.run(plan, &test.command(0, plan), observer(plan).as_mut());
         let name = format!("test {}", plan.system.name);
         return Ok(conclude_since(selection.baseline.clone(), outcome, &name, &arguments.output));
     }

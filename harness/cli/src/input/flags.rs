@@ -122,8 +122,9 @@ mod tests {
         let command = PlanArguments::definition().no_binary_name(true);
         for name in command.get_arguments().filter_map(Arg::get_long) {
             let flag = format!("--{name}");
-            let parsed =
-                [None, Some("1s500ms"), Some("3"), Some("tun"), Some("ext4")].into_iter().find_map(|value| {
+            let parsed = [None, Some("1s500ms"), Some("3"), Some("0.5"), Some("tun"), Some("ext4")]
+                .into_iter()
+                .find_map(|value| {
                     let words: Vec<&str> = [flag.as_str()].into_iter().chain(value).collect();
                     Some((command.clone().try_get_matches_from(&words).ok()?, words))
                 });

@@ -28,11 +28,6 @@ pub(crate) fn shown() -> impl Iterator<Item = String> {
     })
 }
 
-/// The arguments of a program, with the secrets that [`shown`] has replaced, so that a run can be repeated.
-pub(crate) fn revealed(words: &[String]) -> Result<Vec<String>, String> {
-    words.iter().map(|word| secrets::reveal(word).map_err(|error| error.to_string())).collect()
-}
-
 /// The second of two words, after the first and a space if that is a flag, such as `--password`.
 fn with_flag(pair: &[OsString]) -> [String; 2] {
     let [first, second] = [&pair[0], &pair[1]].map(|word| word.to_string_lossy().into_owned());

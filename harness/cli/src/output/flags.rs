@@ -8,7 +8,7 @@ use clap::Args;
 pub(super) const DEFAULT_OUT: &str = "runs";
 
 /// Where results go.
-#[derive(Debug, Args)]
+#[derive(Clone, Debug, Args)]
 pub(crate) struct OutputArguments {
     /// The folder for the runs, with a link `latest` to the last one and an index of all.
     #[arg(long, value_name = "DIR", default_value = DEFAULT_OUT)]
@@ -32,7 +32,7 @@ impl OutputArguments {
 }
 
 /// Files for a CI system.
-#[derive(Debug, Args)]
+#[derive(Clone, Debug, Args)]
 pub(crate) struct FileArguments {
     /// Write the results to this file as JUnit XML: a case for each seed, with the command that repeats it.
     #[arg(long, value_name = "FILE")]

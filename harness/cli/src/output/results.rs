@@ -142,9 +142,11 @@ pub(crate) fn conclude_suite(
 ) -> Exit {
     let mut suite = suite.clone();
     suite.notes.splice(..0, suite.info.expectation(suite.status));
+    let mut table = None;
     let kept = suite
         .write_beside_runs(&output.out)
-        .and_then(|_| unfinished.map_or(Ok(()), Unfinished::remove))
+        .and_then(|file| suite.write_grades_beside(&file).map(|written| table = written))
+        .and_then(|()| unfinished.map_or(Ok(()), Unfinished::remove))
         .and_then(|()| index::write(&output.out));
     let kept = kept.map_or_else(|error| fail(Exit::Harness, &error), |_| Exit::Valid);
     if output.json {
@@ -153,6 +155,9 @@ pub(crate) fn conclude_suite(
         print_suite(&suite, example);
         if suite.has_several_systems() {
             outln!("\n  index   {}", output.out.join("index.html").display());
+        }
+        if let Some(table) = table {
+            outln!("  table   {}", table.display());
         }
     }
     let exit = Exit::from(suite.status).max(kept);

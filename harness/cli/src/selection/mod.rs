@@ -9,7 +9,7 @@ mod member;
 use std::sync::atomic::AtomicBool;
 use std::time::Duration;
 
-use rashomon_core::{FabricKind, Validity};
+use rashomon_core::Validity;
 use rashomon_plan::Plan;
 use rashomon_results::{Baseline, Case, Note, NoteKind, RunInfo, Suite, SuiteSystem};
 use rashomon_run::progress::Observer;
@@ -213,6 +213,5 @@ impl<'a> Selection<'a> {
 /// because it usually writes files in its project folder, or if programs share the loopback network.
 pub(crate) fn can_overlap(plan: &Plan) -> bool {
     let tests = plan.system.kind.program().and_then(|program| program.tests.as_ref());
-    let shares_network = plan.fabric == FabricKind::Loopback && plan.system.kind.is_program();
-    plan.measure.is_none() && tests.is_none_or(|suite| suite.role.is_some()) && !shares_network
+    plan.measure.is_none() && tests.is_none_or(|suite| suite.role.is_some()) && !plan.bypasses_harness()
 }

@@ -19,6 +19,7 @@ fn create() -> (Clients, Receiver<Notice>, TcpListener, Network) {
         decisions: Seed(1),
         clock: tracer.clock(),
         tracer: tracer.clone(),
+        pipes: None,
         trap: None,
         packets: None,
         tracker: None,
@@ -29,6 +30,8 @@ fn create() -> (Clients, Receiver<Notice>, TcpListener, Network) {
     let listener = TcpListener::bind(network.fabric.addresses().client_address(NODE)).unwrap();
     let timeout = Duration::from_mins(1);
     let settings = Settings {
+        retries: true,
+        pipes: None,
         policy: Policy { deadline: timeout, attempt: timeout, ..Policy::default() },
         machine: machines.clients,
         executable: "/".into(),

@@ -79,6 +79,7 @@ fn of_program(program: &Program, addresses: &NodeAddresses) -> Result<AnyServer,
     let machine = Arc::new(Machine::start("clients".to_owned(), Isolation::None).unwrap());
     let root = Path::new("/");
     let environment = ClientEnvironment {
+        pipes: None,
         machine: &machine,
         executable: root,
         dir: root,

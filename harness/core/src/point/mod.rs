@@ -55,7 +55,8 @@ impl Point {
         if self.message().is_some_and(|point| point.role == MessageRole::AfterReply) {
             return kind == FaultKind::Reset;
         }
-        kind.takes_crash_point() || kind.is_connection() && self.message().is_some()
+        kind.takes_crash_point()
+            || (kind.is_connection() || kind == FaultKind::Pause) && self.message().is_some()
     }
 
     /// The words that follow the name of a fault at this point: ``app -> bank at the reply to `charge` ``.

@@ -1,12 +1,12 @@
-//! Holds the messages of a reference system at a breakpoint, in both worlds.
+//! Holds the messages of a reference system or of a program for Maelstrom at a breakpoint.
 //!
 //! From the moment a message reaches a breakpoint, all messages from and to its node are held. A real process
-//! runs on until the kill, but no other node sees that.
+//! runs on until the fault, but no other node sees that.
 
 use std::collections::BTreeMap;
 
 use super::{Breakpoint, CallEvent, MessagePoint, MessageRole, Point};
-use crate::{FaultId, Link, NodeId, Roles, Time, TraceEvent, is_transport};
+use crate::{FaultId, FaultKind, Link, NodeId, Roles, Time, TraceEvent, is_transport};
 
 /// Maximum number of held messages. Further ones are dropped, as by a full socket buffer.
 const MAX_HELD: usize = 4096;
@@ -141,11 +141,18 @@ impl<T> MessageTrap<T> {
         self.hold.take().and_then(|hold| hold.messages).unwrap_or_default()
     }
 
-    /// Gives the held messages to the crash `fault`. Returns its event, and the messages that are lost.
-    pub fn claim(&mut self, at: Time, fault: FaultId) -> Option<(TraceEvent, Vec<(Link, T)>)> {
+    /// Gives the held messages to a fault of this kind. Returns its event, and the messages that are lost.
+    pub fn claim(
+        &mut self,
+        at: Time,
+        fault: FaultId,
+        kind: FaultKind,
+    ) -> Option<(TraceEvent, Vec<(Link, T)>)> {
         let hold = self.hold.as_mut()?;
         let lost = hold.messages.take()?;
-        self.killed.extend(hold.incarnation.map(|incarnation| (hold.node, incarnation)));
+        if kind.ends_process() {
+            self.killed.extend(hold.incarnation.map(|incarnation| (hold.node, incarnation)));
+        }
         let link = lost[0].0;
         let kind = hold.kind.clone();
         Some((TraceEvent::Intercepted { at, link, fault, kind, reply: false, event: CallEvent::Hit }, lost))
@@ -195,7 +202,7 @@ mod tests {
     #[test]
     fn no_later_message_of_a_killed_process_gets_out() {
         let mut trap = holding();
-        assert_eq!(trap.claim(Time::ZERO, FaultId(0)).unwrap().1.len(), 2);
+        assert_eq!(trap.claim(Time::ZERO, FaultId(0), FaultKind::Kill).unwrap().1.len(), 2);
         assert!(trap.set_breakpoints(&[]).is_empty());
         assert_eq!(send(&mut trap, [1, 3], 1, "commit"), Passage::Drop);
         assert_eq!(send(&mut trap, [1, 3], 2, "commit"), Passage::Pass);

@@ -5,7 +5,7 @@ use std::sync::atomic::AtomicBool;
 use std::time::Duration;
 
 use super::{TestCommand, TestFailure, Usage, World, WorldError};
-use crate::{AnyProbe, Breakpoint, FaultId, Link, NodeId, Point, SilentConnection, Time};
+use crate::{AnyProbe, Breakpoint, FaultId, FaultKind, Link, NodeId, Point, SilentConnection, Time};
 
 /// Keeps the clients going while the world does something that takes real time, such as killing a process.
 pub trait Background {
@@ -28,7 +28,7 @@ pub trait Breakpoints {
     fn set_breakpoints(&mut self, breakpoints: &[Breakpoint]) -> Result<(), WorldError>;
 
     /// Makes the held message the target of the fault `id`, which must be injected next.
-    fn claim_message(&mut self, id: FaultId);
+    fn claim_message(&mut self, id: FaultId, kind: FaultKind);
 
     /// The points that nodes have passed so far, and how often. A crash point is listed once per node.
     fn points(&mut self) -> Result<Vec<(Point, u64)>, WorldError>;

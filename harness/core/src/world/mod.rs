@@ -156,7 +156,7 @@ pub enum Event {
         /// The assertion, with its location.
         report: String,
     },
-    /// A reference node or a Maelstrom program ended although no fault killed it. It stays down.
+    /// A reference node ended although no fault killed it. It stays down.
     Crash {
         /// The node.
         node: NodeId,

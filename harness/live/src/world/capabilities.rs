@@ -6,9 +6,9 @@ use std::time::Duration;
 use rashomon_backends::{Node, RESTART_DELAY};
 use rashomon_core::switch::LinkCounts;
 use rashomon_core::{
-    Background, Breakpoint, Breakpoints, Connections, Diagnostics, Event, FaultId, Instrumentation, Link,
-    NodeId, Point, Reason, SilentConnection, Supervision, TestCommand, TestFailure, Usage, UserTests, World,
-    WorldError, excerpt,
+    Background, Breakpoint, Breakpoints, Connections, Diagnostics, Event, FaultId, FaultKind,
+    Instrumentation, Link, NodeId, Point, Reason, SilentConnection, Supervision, TestCommand, TestFailure,
+    Usage, UserTests, World, WorldError, excerpt,
 };
 use rashomon_linux::usage::{cpu_time, peak_memory};
 use rashomon_process::lifecycle::ProcessState;
@@ -56,9 +56,9 @@ impl Breakpoints for LiveWorld {
         self.backends.programs.disks.arm(&self.nodes, breakpoints)
     }
 
-    fn claim_message(&mut self, id: FaultId) {
+    fn claim_message(&mut self, id: FaultId, kind: FaultKind) {
         self.network.fabric.track(|tracker| tracker.claim(id));
-        if let Some(event) = self.network.fabric.trap(|trap| trap.claim(self.now(), id)) {
+        if let Some(event) = self.network.fabric.trap(|trap| trap.claim(self.now(), id, kind)) {
             self.config.tracer.record(event);
         }
     }

@@ -109,6 +109,7 @@ impl LiveWorld {
             Notice::Health(node, started, result) => {
                 self.events.push_back(Event::Health { node, started, result });
             }
+            Notice::Overload(node) => self.events.push_back(Event::Overload { node }),
             Notice::Exit(node) => self.exited.push(node),
             Notice::Leads(node, incarnation, leads) => {
                 if self.nodes[node].is_current(incarnation) {

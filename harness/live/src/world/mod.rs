@@ -100,7 +100,7 @@ impl LiveWorld {
             nodes: self.nodes.iter().map(|node| (node.id, node.syncs.counters())).collect(),
             starts: self.nodes.iter().map(|node| (node.id, node.startup.incarnation().into())).collect(),
             strays,
-            ..Statistics::default()
+            service_messages: self.network.fabric.service_messages(),
         })
     }
 

@@ -83,12 +83,14 @@ impl LiveWorld {
         let clock = config.tracer.clock();
         let stalls = StallMonitor::start(clock).map_err(doing("measuring stalls"))?;
         let (sender, notices) = channel(MAX_NOTICES);
-        let ids = NodeId::first(config.nodes);
+        let ids = config.node_ids();
         let (network, machines) = Network::start(config.fabric, &ids, network_settings(&config, &sender))?;
         let nodes =
             Nodes::create(&config, machines.nodes, network.fabric.addresses().ips(&ids), &stalls.clock())?;
         let settings = rashomon_clients::Settings {
             policy: config.policy,
+            retries: config.retries,
+            pipes: network.fabric.pipes().cloned(),
             machine: Arc::clone(&machines.clients),
             executable: config.executable.clone(),
             tracer: config.tracer.clone(),
@@ -250,7 +252,10 @@ impl LiveWorld {
         }
         for event in &self.events {
             if let Event::InvalidOutput { node, line } = event {
-                let end = format!("wrote a line to its standard output that is not a probe: `{line}`");
+                let end = match self.config.pipes {
+                    Some(_) => format!("wrote an invalid line to its standard output: {line}"),
+                    None => format!("wrote a line to its standard output that is not a probe: `{line}`"),
+                };
                 return Err(WorldError::Node {
                     node: *node,
                     reason: self.nodes[*node].abort(&end).unwrap_or(end),
@@ -320,7 +325,8 @@ fn network_settings(config: &Config, notices: &Notices) -> fabric::Settings {
         decisions: config.seed.split("switch"),
         clock: config.tracer.clock(),
         tracer: config.tracer.clone(),
-        trap: config.reference.as_ref().map(|(system, roles)| FrameTrap::new(system, roles.clone())),
+        pipes: config.pipes,
+        trap: config.roles.clone().map(|roles| FrameTrap::new(config.reference, roles)),
         packets: config.keep_packets.then(|| config.dir.join("packets.pcapng")),
     }
 }

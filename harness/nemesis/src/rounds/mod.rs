@@ -225,10 +225,10 @@ impl Round {
     }
 
     pub(super) fn fault(&self, target: Target) -> Fault {
-        if self.kind == FaultKind::Kill {
-            Fault::Kill { target }
-        } else {
-            Fault::operational(self.kind, target)
+        match self.kind {
+            FaultKind::Kill => Fault::Kill { target },
+            FaultKind::Pause => Fault::Pause { target },
+            kind => Fault::operational(kind, target),
         }
     }
 
@@ -243,6 +243,7 @@ impl Round {
         }
         match self.kind {
             FaultKind::Kill => vec![pause(100, rng), Step::Heal, Step::Recover],
+            FaultKind::Pause => vec![Step::Failover, Step::Heal, Step::Recover],
             FaultKind::Stall => {
                 let length = self.stall + Duration::from_millis(rng.random_range(0..=2000));
                 vec![Step::HealAfter(length), pause(250, rng)]

@@ -18,6 +18,7 @@ use super::delays::Delays;
 use crate::connections::{self, Outgoing, Route};
 use crate::packet::Packet;
 use crate::pcap::{self, PacketLog};
+use crate::pipes;
 use crate::ports::{Ports, Received};
 
 /// Maximum number of messages forwarded from one port before serving other ports.
@@ -56,6 +57,7 @@ impl<P: Ports> Forwarder<P> {
             while let Some((link, sequence, message)) = self.delays.next_due(self.clock.now()) {
                 self.deliver(link, sequence, &message);
             }
+            self.ports.flush();
             let timeout = self.delays.first().map(|at| at.since(self.clock.now()));
             self.poller.wait(timeout, &mut ready)?;
             if ready.contains(&WAKER) {
@@ -75,10 +77,15 @@ impl<P: Ports> Forwarder<P> {
     }
 
     /// Forwards the messages that wait at a port, as the switch decides.
-    fn forward(&mut self, port: usize, buffer: &mut [u8]) -> io::Result<()> {
+    fn forward(&mut self, port: usize, buffer: &mut Vec<u8>) -> io::Result<()> {
         for _ in 0..BATCH {
-            let (link, count) = match self.ports.receive(port, buffer)? {
+            let (link, count) = match self.ports.receive(port, buffer, &self.poller)? {
                 Received::Message(link, count) => (link, count),
+                Received::OfService(node, count) => {
+                    self.send_reply_of_service(node, &buffer[..count]);
+                    continue;
+                }
+                Received::Handled => continue,
                 Received::Stray => {
                     self.shared.strays.fetch_add(1, Ordering::Relaxed);
                     continue;
@@ -100,10 +107,15 @@ impl<P: Ports> Forwarder<P> {
     /// Asks the trap or the connection tracker where a packet goes. Also returns the label of its message,
     /// and the packets that must be sent before it.
     fn track(&self, now: Time, link: Link, packet: &[u8]) -> (Option<Route>, Option<Label>, Vec<Outgoing>) {
-        if let Some(mut trap) = self.shared.trap()
-            && let Some(datagram) = P::datagram(packet)
-        {
-            let route = trap.route(link, packet, datagram, &self.shared.notices);
+        if let Some(mut trap) = self.shared.trap() {
+            let notices = &self.shared.notices;
+            let route = match (P::datagram(packet), self.ports.incarnation(link.from)) {
+                (Some(datagram), _) => trap.route_frame(link, packet, datagram, notices),
+                (None, Some(incarnation)) => {
+                    trap.route(link, packet, incarnation, || pipes::label(packet).kind, notices)
+                }
+                (None, None) => Some(Route::Forward),
+            };
             return (route, None, std::mem::take(&mut trap.outbox));
         }
         let Some(mut tracker) = self.shared.tracker() else {
@@ -133,7 +145,7 @@ impl<P: Ports> Forwarder<P> {
 
     /// Asks the switch about a message, records its fate, and passes it on.
     fn send(&mut self, now: Time, link: Link, message: &[u8], route: Route, label: Option<Label>) {
-        let fate = match route {
+        let mut fate = match route {
             Route::Forward => self.shared.switch().route(now, link, message.len()),
             Route::Drop => self.shared.switch().discard(link, message.len()),
             // An error is harmless: the node's socket retransmits, and then gets another reset.
@@ -142,6 +154,8 @@ impl<P: Ports> Forwarder<P> {
                 return;
             }
         };
+        let latency = self.ports.latency(link, fate.sequence);
+        fate.deliveries.iter_mut().for_each(|delivery| delivery.at = delivery.at + latency);
         self.trace(now, link, message, &fate, label);
         if let Some(packets) = &self.packets {
             packets.packet(now, link.from, message, &pcap::comment(now, &fate));
@@ -159,9 +173,17 @@ impl<P: Ports> Forwarder<P> {
         {
             presence.message_arrives();
         }
-        for delivery in &fate.deliveries {
+        for delivery in fate.deliveries.iter().filter(|delivery| !P::HAS_LINES || delivery.flip.is_none()) {
             self.schedule(link, fate.sequence, *delivery, message, now);
         }
+    }
+
+    /// Such a reply takes as long as a message between nodes, but does not pass the switch.
+    fn send_reply_of_service(&mut self, node: NodeId, message: &[u8]) {
+        let (link, now) = (Link { from: node, to: node }, self.clock.now());
+        let sequence = self.shared.replies_of_services.fetch_add(1, Ordering::Relaxed);
+        let at = now + self.ports.latency(link, sequence);
+        self.schedule(link, sequence, Delivery { at, flip: None }, message, now);
     }
 
     /// Records a message. Of the packets that only kernels exchange, it records those that open or end a
@@ -170,6 +192,11 @@ impl<P: Ports> Forwarder<P> {
         let tracer = &self.shared.tracer;
         if let Some(label) = label {
             tracer.message(now, link, fate, || label);
+        } else if P::HAS_LINES {
+            // The clients record their own messages.
+            if !link.is_of_clients() {
+                tracer.message(now, link, fate, || pipes::label(message));
+            }
         } else if tracer.has_content()
             && let Some(json) = P::datagram(message).map(frame::payload)
         {

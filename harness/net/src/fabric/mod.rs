@@ -3,7 +3,7 @@
 //!
 //! There are two fabrics. The loopback `Relay` needs no privileges, and carries the messages between nodes
 //! of reference systems. With `Tun`, every node has a network of its own, so it carries everything that any
-//! program sends.
+//! program sends. Programs for Maelstrom open no socket: their [`Pipes`] take the place of the relay.
 //!
 //! One thread forwards all messages.
 
@@ -34,6 +34,7 @@ use rashomon_process::trace::Tracer;
 use crate::address::Addresses;
 use crate::connections::Tracker;
 use crate::pcap::PacketLog;
+use crate::pipes::{self, Pipes};
 use crate::ports::Ports;
 use crate::presence::Presence;
 use crate::relay::Relay;
@@ -64,6 +65,8 @@ struct Shared {
     connections: Mutex<BTreeMap<Link, BTreeSet<u16>>>,
     /// How many packets with data the nodes have sent to the machine of the clients.
     replies: AtomicU64,
+    /// How many requests the services of Maelstrom have answered.
+    replies_of_services: AtomicU64,
     stop: AtomicBool,
 }
 
@@ -96,6 +99,7 @@ pub struct Fabric {
     addresses: Addresses,
     links: Vec<Link>,
     connector: Connector,
+    pipes: Option<Pipes>,
     shared: Arc<Shared>,
     waker: Arc<Waker>,
     thread: Option<JoinHandle<io::Result<()>>>,
@@ -115,7 +119,9 @@ pub struct Settings {
     pub clock: Clock,
     /// Collects the trace.
     pub tracer: Tracer,
-    /// Holds the messages of a reference system at breakpoints.
+    /// Set if the nodes are programs for Maelstrom.
+    pub pipes: Option<pipes::Settings>,
+    /// Holds whole messages at breakpoints.
     pub trap: Option<FrameTrap>,
     /// The packet capture file, if enabled. Only the `tun` network has packets.
     pub packets: Option<PathBuf>,
@@ -156,8 +162,11 @@ pub(crate) fn connect(
     presence: Arc<BTreeMap<NodeId, Presence>>,
     settings: Settings,
 ) -> io::Result<Fabric> {
-    let Settings { addresses, decisions, clock, tracer, trap, packets, tracker, notices, tcp_retries } =
+    let Settings { addresses, decisions, clock, tracer, pipes, trap, packets, tracker, notices, tcp_retries } =
         settings;
+    let nodes: Vec<NodeId> = machines.keys().copied().collect();
+    let pipes = pipes.map(|pipes| Pipes::new(pipes, &nodes, decisions.split("pipes"), notices.clone()));
+    let (pipes, exchange) = pipes.transpose()?.unzip();
     let shared = Arc::new(Shared {
         switch: Mutex::new(Switch::new(decisions)),
         presence,
@@ -168,9 +177,9 @@ pub(crate) fn connect(
         strays: AtomicU64::new(0),
         connections: Mutex::default(),
         replies: AtomicU64::new(0),
+        replies_of_services: AtomicU64::new(0),
         stop: AtomicBool::new(false),
     });
-    let nodes: Vec<NodeId> = machines.keys().copied().collect();
     let poller = Poller::new()?;
     let waker = poller.waker(forward::WAKER)?;
     let addresses = match kind {
@@ -183,7 +192,11 @@ pub(crate) fn connect(
     let start = Start { clock, shared: shared_too, poller, packets };
     let (thread, counters, connector) = match kind {
         FabricKind::Loopback => {
-            (start.forward(Relay::bind(&addresses, &nodes)?)?, BTreeMap::new(), Connector::direct())
+            let thread = match exchange {
+                Some(exchange) => start.forward(exchange)?,
+                None => start.forward(Relay::bind(&addresses, &nodes)?)?,
+            };
+            (thread, BTreeMap::new(), Connector::direct())
         }
         FabricKind::Tun => {
             let endpoints = machines.iter().map(|(node, machine)| (*node, machine));
@@ -204,6 +217,7 @@ pub(crate) fn connect(
         addresses,
         links: Link::all(&nodes).collect(),
         connector,
+        pipes,
         shared,
         waker,
         thread: Some(thread),
@@ -239,6 +253,16 @@ impl Fabric {
         self.shared.replies.load(Ordering::Relaxed)
     }
 
+    /// The way to the nodes, if they are programs for Maelstrom.
+    pub fn pipes(&self) -> Option<&Pipes> {
+        self.pipes.as_ref()
+    }
+
+    /// How many messages went to the services of Maelstrom and back, if the nodes can use those.
+    pub fn service_messages(&self) -> Option<u64> {
+        self.pipes.as_ref().map(|_| 2 * self.shared.replies_of_services.load(Ordering::Relaxed))
+    }
+
     /// Opens the connections of clients.
     pub fn connector(&self) -> &Connector {
         &self.connector
@@ -266,7 +290,7 @@ impl Fabric {
         result
     }
 
-    /// Like [`Fabric::track`], for the messages of a reference system.
+    /// Like [`Fabric::track`], for the trap of whole messages.
     pub fn trap<T: Default>(&self, action: impl FnOnce(&mut FrameTrap) -> T) -> T {
         let Some(mut trap) = self.shared.trap() else { return T::default() };
         let result = action(&mut trap);
@@ -309,7 +333,7 @@ impl Fabric {
 
     /// Reads the kernel's drop counters. Some counters disappear when a process ends.
     pub fn read_drops(&mut self) -> io::Result<()> {
-        if self.counters.is_empty() {
+        if self.counters.is_empty() && self.pipes.is_none() {
             let sockets = std::fs::read_to_string("/proc/net/udp")?;
             self.drops.sample(&sockets, &self.addresses, &self.links);
         }

@@ -1,17 +1,18 @@
-//! Holds the frames of a reference system at a breakpoint.
+//! Holds the messages of a reference system, or of a program for Maelstrom, at a breakpoint.
 
 use rashomon_core::{
-    AnySystem, Breakpoint, FaultId, Link, MessageTrap, Passage, Point, Roles, Time, TraceEvent,
+    AnySystem, Breakpoint, FaultId, FaultKind, Link, MessageTrap, Passage, Point, Roles, Time, TraceEvent,
 };
 use rashomon_process::frame;
 use rashomon_process::notice::{Notice, Notices};
 
 use crate::connections::{Outgoing, Route};
 
-/// Holds the messages of a reference system at breakpoints.
+/// Holds whole messages at breakpoints.
 #[derive(Debug)]
 pub struct FrameTrap {
-    system: AnySystem,
+    /// The reference system that can decode the frames. `None` if the messages are lines of JSON.
+    system: Option<AnySystem>,
     trap: MessageTrap<Vec<u8>>,
     /// The packets that the forwarding thread must send or drop next, in order.
     pub(super) outbox: Vec<Outgoing>,
@@ -19,28 +20,38 @@ pub struct FrameTrap {
 
 impl FrameTrap {
     /// A trap without breakpoints, for nodes with these roles.
-    pub fn new(system: &AnySystem, roles: Roles) -> FrameTrap {
-        FrameTrap { system: *system, trap: MessageTrap::new(roles), outbox: Vec::new() }
+    pub fn new(system: Option<AnySystem>, roles: Roles) -> FrameTrap {
+        FrameTrap { system, trap: MessageTrap::new(roles), outbox: Vec::new() }
     }
 
-    /// Decides where a packet with this datagram goes; `None` if the trap holds it. The world is notified
-    /// while the trap is locked, so that no notice is sent after its breakpoint was removed.
-    pub(super) fn route(
+    /// Like [`FrameTrap::route`], for a packet with a datagram of a reference system.
+    pub(super) fn route_frame(
         &mut self,
         link: Link,
         packet: &[u8],
         datagram: &[u8],
         notices: &Notices,
     ) -> Option<Route> {
-        if self.trap.is_idle() {
-            return Some(Route::Forward);
-        }
+        let Some(system) = self.system.filter(|_| !self.trap.is_idle()) else { return Some(Route::Forward) };
         let Ok(header) = frame::decode(datagram) else { return Some(Route::Forward) };
         let kind = || {
-            let message = (self.system.messages.decode)(frame::payload(datagram));
-            message.as_ref().map_or_default(self.system.message_kind)
+            let message = (system.messages.decode)(frame::payload(datagram));
+            message.as_ref().map_or_default(system.message_kind)
         };
-        match self.trap.route(link, header.incarnation, kind, || packet.to_vec()) {
+        self.route(link, packet, header.incarnation, kind, notices)
+    }
+
+    /// Decides where a message from this `incarnation` of its sender goes; `None` if the trap holds it. The
+    /// world is notified while the trap is locked, so that no notice is sent after its breakpoint was removed.
+    pub(super) fn route(
+        &mut self,
+        link: Link,
+        packet: &[u8],
+        incarnation: u32,
+        kind: impl FnOnce() -> String,
+        notices: &Notices,
+    ) -> Option<Route> {
+        match self.trap.route(link, incarnation, kind, || packet.to_vec()) {
             Passage::Pass => Some(Route::Forward),
             Passage::Drop => Some(Route::Drop),
             Passage::Held => None,
@@ -62,9 +73,9 @@ impl FrameTrap {
         self.send(released, Route::Forward);
     }
 
-    /// Drops the held packets for the crash `id`.
-    pub fn claim(&mut self, now: Time, id: FaultId) -> Option<TraceEvent> {
-        let (event, lost) = self.trap.claim(now, id)?;
+    /// Drops the held packets for the fault `id`.
+    pub fn claim(&mut self, now: Time, id: FaultId, kind: FaultKind) -> Option<TraceEvent> {
+        let (event, lost) = self.trap.claim(now, id, kind)?;
         self.send(lost, Route::Drop);
         Some(event)
     }

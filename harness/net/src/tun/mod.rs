@@ -118,7 +118,7 @@ impl Ports for Tun {
             .try_for_each(|(token, (.., device))| poller.add(device, token, Interest::READABLE))
     }
 
-    fn receive(&mut self, port: usize, buffer: &mut [u8]) -> io::Result<Received> {
+    fn receive(&mut self, port: usize, buffer: &mut Vec<u8>, _: &Poller) -> io::Result<Received> {
         loop {
             return match (&self.devices[port].2).read(buffer) {
                 Ok(count) => Ok(match self.link(port, &buffer[..count]) {

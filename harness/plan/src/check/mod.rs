@@ -26,7 +26,7 @@ pub(super) fn cluster_size(nodes: u16, system: &System, environment: Environment
             "{nodes} nodes; from 1 to {MAX_NODES} can be run, and up to {MAX_SIMULATED_NODES} can be simulated"
         ));
     }
-    let roles = Roles::assign(&system.roles, &NodeId::first(nodes));
+    let roles = Roles::assign(&system.roles, &system.node_ids(nodes));
     roles.map(drop).map_err(|error| format!("{}: {error}", system.name))
 }
 
@@ -123,8 +123,8 @@ pub(crate) fn recorded(recorded: &RecordedFault, cluster: Cluster<'_>) -> Result
     let disruption = &recorded.disruption;
     cluster
         .allows(disruption.kind(), if affects_clients(disruption) { Reach::Clients } else { Reach::Nodes })?;
-    nodes_struck_exist(disruption, nodes)?;
-    recorded.leader.iter().try_for_each(|leader| exists(*leader, nodes))?;
+    nodes_struck_exist(disruption, &cluster.ids())?;
+    recorded.leader.iter().try_for_each(|leader| exists(*leader, &cluster.ids()))?;
     programs::supports_at(disruption.kind(), &[Target::Nodes(disruption.nodes().to_vec())], system, nodes)?;
     if recorded.until.is_some_and(|until| until < recorded.at) {
         return Err("it ends before it starts".to_owned());
@@ -171,7 +171,7 @@ pub(crate) fn recorded(recorded: &RecordedFault, cluster: Cluster<'_>) -> Result
 }
 
 /// Checks that the nodes of a recorded fault exist: its run may have had more nodes.
-fn nodes_struck_exist(disruption: &Disruption, nodes: u16) -> Result<(), String> {
+fn nodes_struck_exist(disruption: &Disruption, nodes: &[NodeId]) -> Result<(), String> {
     if let Disruption::Membership { steps } = disruption {
         never_empty(steps)?;
     }
@@ -179,11 +179,11 @@ fn nodes_struck_exist(disruption: &Disruption, nodes: u16) -> Result<(), String>
 }
 
 /// Checks that this is a node of the cluster.
-pub fn exists(node: NodeId, nodes: u16) -> Result<(), String> {
+pub fn exists(node: NodeId, nodes: &[NodeId]) -> Result<(), String> {
     if node == NodeId::CLIENTS {
         Err("`clients` is no node".to_owned())
-    } else if !(1..=nodes).contains(&node.0) {
-        Err(format!("there is no {node}: the nodes are n1 to n{nodes}"))
+    } else if !nodes.contains(&node) {
+        Err(format!("there is no {node}: the nodes are {} to {}", nodes[0], nodes[nodes.len() - 1]))
     } else {
         Ok(())
     }
@@ -200,7 +200,7 @@ fn slowdown(factor: u8) -> Result<(), String> {
 /// Checks that the system promises to survive a wipe of these nodes.
 fn wipeable(wiped: &[NodeId], cluster: Cluster<'_>) -> Result<(), String> {
     let Cluster { system, nodes, world } = cluster;
-    let mut roles = Roles::assign(&system.roles, &NodeId::first(nodes)).map_err(|error| error.0)?;
+    let mut roles = Roles::assign(&system.roles, &system.node_ids(nodes)).map_err(|error| error.0)?;
     if world.is_experiment || wiped.iter().all(|node| roles.record_loss(*node)) {
         return Ok(());
     }
@@ -228,8 +228,9 @@ fn names_exist(fault: &Fault, cluster: Cluster<'_>) -> Result<(), String> {
             fault.kind()
         ));
     }
-    let exists = |node: &NodeId| if *node == NodeId::CLIENTS { Ok(()) } else { exists(*node, nodes) };
-    let roles = Roles::assign(&system.roles, &NodeId::first(nodes)).map_err(|error| error.0)?;
+    let exists =
+        |node: &NodeId| if *node == NodeId::CLIENTS { Ok(()) } else { exists(*node, &cluster.ids()) };
+    let roles = Roles::assign(&system.roles, &system.node_ids(nodes)).map_err(|error| error.0)?;
     for target in fault.targets() {
         match &target {
             Target::Nodes(named) if named.is_empty() => return Err("a target is empty".to_owned()),
@@ -254,11 +255,11 @@ fn names_exist(fault: &Fault, cluster: Cluster<'_>) -> Result<(), String> {
             if link.from == link.to {
                 return Err(format!("{} has no link to itself", link.from));
             }
-            self::exists(link.from, nodes).and(self::exists(link.to, nodes))
+            self::exists(link.from, &cluster.ids()).and(self::exists(link.to, &cluster.ids()))
         }),
         Fault::Membership { change: Reconfiguration::Members(steps) } => {
             never_empty(steps)?;
-            steps.iter().flatten().try_for_each(|node| self::exists(*node, nodes))
+            steps.iter().flatten().try_for_each(|node| self::exists(*node, &cluster.ids()))
         }
         Fault::Bandwidth { bytes_per_second: 0, .. } => {
             Err("a bandwidth of 0; use isolate or partition to cut links".to_owned())

@@ -11,7 +11,7 @@ use crate::{ProbeMatch, Script, ScriptStep, System, SystemKind, points, registry
 
 /// Validates the steps of a script.
 pub(super) fn steps(script: &Script, cluster: Cluster<'_>) -> Result<(), Mistake> {
-    let Cluster { system, nodes, .. } = cluster;
+    let Cluster { system, .. } = cluster;
     let mut names = BTreeSet::new();
     for (number, step) in script.steps.iter().enumerate() {
         let wrong = |reason: String| {
@@ -46,10 +46,10 @@ pub(super) fn steps(script: &Script, cluster: Cluster<'_>) -> Result<(), Mistake
         }
         if let Some(on) = &step.on {
             probe_exists(on, system).map_err(wrong)?;
-            on.node.iter().try_for_each(|node| exists(*node, nodes)).map_err(wrong)?;
+            on.node.iter().try_for_each(|node| exists(*node, &cluster.ids())).map_err(wrong)?;
         }
         if let Some(name) = step.leader_as {
-            exists(name, nodes).map_err(wrong)?;
+            exists(name, &cluster.ids()).map_err(wrong)?;
             if system.leads.is_none() && !system.kind.is_black_box() {
                 return Err(wrong(format!("`leader-as` needs a leader, and {} reports none", system.name)));
             }
@@ -103,9 +103,7 @@ fn probe_exists(on: &ProbeMatch, system: &System) -> Result<(), String> {
     };
     let fields = match &system.kind {
         SystemKind::Reference(system) => fields_among(&(system.probes)())?,
-        SystemKind::ReferenceAsBlackBox(_) | SystemKind::Maelstrom | SystemKind::Service => {
-            fields_among(&ProbeKind::OBSERVED)?
-        }
+        SystemKind::ReferenceAsBlackBox(_) | SystemKind::Service => fields_among(&ProbeKind::OBSERVED)?,
         SystemKind::Program { .. } => match system.declared.events.get(&on.probe) {
             Some(fields) => fields.iter().map(String::as_str).collect(),
             // The events that a program sends through an SDK are not known before the run, so the interpreter

@@ -106,6 +106,11 @@ pub struct PlanFile {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[command(flatten)]
     pub measure: Option<super::Measure>,
+    /// Fail if a smaller share of the operations succeeds: a fraction from 0 to 1, or `total`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[arg(long, value_name = "FRACTION", help_heading = "Limits")]
+    #[schemars(with = "Option<Value>")]
+    pub availability: Option<super::Availability>,
     /// The seed of all random choices.
     ///
     /// Default: a new one, which is printed. With --seeds, `test` and `sim` start at 0.

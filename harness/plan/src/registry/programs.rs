@@ -1,4 +1,4 @@
-//! The names of external programs: paths of system files and Compose files, and the bundled files.
+//! The names of external programs: paths of system files, Compose files and executables, and the bundled files.
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
@@ -35,16 +35,18 @@ pub(crate) fn is_path(name: &str) -> bool {
 /// Splits an argument such as `shop.toml:racy` or `etcd:lock` into the file or program, and the variant.
 pub fn split_variant(name: &str) -> (&str, Option<&str>) {
     match name.rsplit_once(':') {
-        Some((file, variant)) if !is_path(name) => (file, Some(variant)),
+        Some((file, variant)) if !is_path(name) && !Path::new(name).is_file() => (file, Some(variant)),
         _ => (name, None),
     }
 }
 
-/// Whether `name` refers to an external program: the path of a system file or Compose file, or the name
-/// of a bundled file.
+/// Whether `name` refers to an external program: the path of a system file, a Compose file or an executable,
+/// or the name of a bundled file.
 pub fn is_program(name: &str) -> bool {
     let (file, _) = split_variant(name);
-    is_path(file) || names().any(|known| known == file)
+    // A file that has the name of a reference system needs its folder, as in `./raft`.
+    let is_executable = file.contains('/') || Path::new(file).is_file() && super::system(file).is_err();
+    is_path(file) || names().any(|known| known == file) || is_executable
 }
 
 /// The programs with bundled system files, installed or not.

@@ -2,7 +2,8 @@
 
 use std::time::Duration;
 
-use rashomon_core::{FaultKind, Map, NodeId, Roles, Seed, Value};
+use rashomon_core::{FaultKind, Map, Roles, Seed, Value};
+use rashomon_results::UntestedFault;
 
 use super::Mode;
 use crate::kinds::default_kinds;
@@ -35,6 +36,31 @@ pub(super) fn wanted(layers: &Layers, system: &System, mode: Mode) -> Vec<FaultK
     }
 }
 
+/// Like Maelstrom, a test of one node accepts a fault of links.
+fn has_nothing_to_cut(kind: FaultKind, cluster: Cluster<'_>) -> bool {
+    cluster.system.speaks_maelstrom() && kind.is_link() && cluster.nodes < kind.spec().min_nodes
+}
+
+/// The faults that a program for Maelstrom does not get by Maelstrom's rules, and that its user may expect.
+pub(super) fn left_out_for_maelstrom(
+    nemesis: &Nemesis,
+    layers: &Layers,
+    cluster: Cluster<'_>,
+) -> Vec<UntestedFault> {
+    let named = layers.kinds().value.map_or_default(KindList::named).into_iter();
+    let of_links = named.filter(|kind| has_nothing_to_cut(*kind, cluster));
+    let of_links = of_links.map(|kind| (kind, "it needs at least two nodes"));
+    let has_no_crash = cluster.system.speaks_maelstrom()
+        && !cluster.system.durable
+        && nemesis.kinds().iter().all(|kind| !kind.ends_process());
+    let reason = "Maelstrom's rules have no crashes; name it in --nemesis, or set `durable = true`";
+    let untested = |(kind, reason): (FaultKind, &str)| UntestedFault {
+        possible: false,
+        ..UntestedFault::new(kind, reason.to_owned())
+    };
+    of_links.chain(has_no_crash.then_some((FaultKind::Kill, reason))).map(untested).collect()
+}
+
 /// The highest nemesis, with the kinds and the interval of the short forms, and with all defaults.
 pub(super) fn nemesis(
     layers: &Layers,
@@ -50,6 +76,7 @@ pub(super) fn nemesis(
     }
     if let Some(mut list) = list(layers, mode) {
         list.restrict(cluster);
+        list.kinds.retain(|kind| !has_nothing_to_cut(*kind, cluster));
         if mode == Mode::Search {
             list.draw(seed, system);
         }
@@ -67,7 +94,7 @@ pub(super) fn nemesis(
             return Err(origin.error("nemesis-interval", reason.to_owned()));
         }
         Some(scheduled) => {
-            let roles = Roles::assign(&system.roles, &NodeId::first(cluster.nodes));
+            let roles = Roles::assign(&system.roles, &cluster.ids());
             return Ok(scheduled.with_node_ids(&roles.expect("the size of the cluster was checked")));
         }
         None => {
@@ -90,7 +117,9 @@ pub(super) fn nemesis(
         Pacing::Adaptive(_) => {}
     }
     let usual_late = system.longest_timeout(options).map(|timeout| (timeout * 3).max(LEAST_LATE));
-    Ok(Nemesis::Random(Random { late: random.late.or(usual_late), ..random }))
+    // A program for Maelstrom has no connections, and may get no crash. No other fault could use its messages.
+    let pauses_at_messages = system.speaks_maelstrom();
+    Ok(Nemesis::Random(Random { late: random.late.or(usual_late), pauses_at_messages, ..random }))
 }
 
 /// Replaces the kinds of a nemesis. Its interval was meant for the old kinds.

@@ -1,5 +1,6 @@
 //! Makes the plan of a seed from the layers of a request.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use rashomon_checkers::isolation::Level;
@@ -12,7 +13,7 @@ use crate::scenarios::{self, AskedScenarios};
 use crate::support::Cluster;
 use crate::{
     Clocks, Input, LayerKind, Measure, Mixes, Nemesis, Plan, PlanError, PlanFile, System, Values, check,
-    draw, input, mixes,
+    draw, input, maelstrom, mixes,
 };
 
 impl Request {
@@ -59,6 +60,7 @@ impl Request {
             let fitting = drawn::fit(drawn, &layers, system, mode);
             layers.add(Layer::new(LayerKind::Seed, Place::Nowhere, fitting));
         }
+        let system = &Arc::clone(system).serving(layers.get(|fields| fields.workload.as_deref()).value);
         World::choose(self, &layers, system, |world| plan(&layers, system, seed, mode, world))
     }
 }
@@ -122,10 +124,15 @@ fn plan(
         mix,
         mixes,
         measure,
+        availability: layers.get(|fields| fields.availability).value,
         seed,
         fabric: world.fabric,
         disk: world.disk.unwrap_or_default(),
-        impossible_faults: world.impossible(faults::wanted(layers, system, mode), cluster),
+        impossible_faults: [
+            world.impossible(faults::wanted(layers, system, mode), cluster),
+            faults::left_out_for_maelstrom(&nemesis, layers, cluster),
+        ]
+        .concat(),
         bugs: layers.list(|fields| &fields.bugs).value.to_vec(),
         behaviour: layers.get(|fields| fields.behaviour.clone()).value,
         options,
@@ -154,15 +161,20 @@ fn workload(layers: &Layers, system: &System) -> Result<String, PlanError> {
         return Ok(workload);
     }
     let Some(name) = name else { return Ok(system.workloads[0].clone()) };
+    let served = system.workloads.iter().map(String::as_str);
+    let alias = maelstrom::workload(name).filter(|_| served.clone().all(|own| own != name));
+    let name = alias.map_or(name, |workload| workload.name);
     let wrong = |reason| Err(origin.error("workload", reason));
     let is_asked = |what: &RuledOut| matches!(what, RuledOut::Workload(other) if *other == name);
     if let Some((_, reason)) = system.ruled_out.iter().find(|(what, _)| is_asked(what)) {
         return wrong(format!("{} does not promise what the workload {name} checks: {reason}", system.name));
     }
-    let served = system.workloads.iter().map(String::as_str);
     let implies = |own| system.workload(own).is_some_and(|info| info.implies.contains(&name));
     if served.clone().any(|own| own == name || implies(own)) {
         Ok(name.to_owned())
+    } else if system.speaks_maelstrom() {
+        let others = maelstrom::WORKLOADS.iter().map(|workload| workload.alias);
+        wrong(unknown_of("workload", name, &system.name, served.chain(others).collect::<BTreeSet<_>>()))
     } else {
         wrong(unknown_of("workload", name, &system.name, served))
     }

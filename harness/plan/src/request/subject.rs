@@ -1,7 +1,6 @@
 //! Finds the system that a request names, and the layers that its system file adds.
 
 use std::collections::BTreeMap;
-use std::path::Path;
 use std::sync::Arc;
 
 use rashomon_core::Seed;
@@ -48,12 +47,7 @@ impl Request {
             return (self.machine.read_program)(name, &settings).map(Arc::new);
         }
         let system = registry::system(name).map_err(|_| {
-            let reason = if Path::new(name).is_file() {
-                format!("`{name}` is no system file, since its name does not end in .toml, .yaml or .yml")
-            } else {
-                registry::unknown("system", name, registry::names())
-            };
-            origin.error_at("command line", name, reason)
+            origin.error_at("command line", name, registry::unknown("system", name, registry::names()))
         })?;
         let is_black_box = layers.iter().any(|layer| layer.fields.black_box);
         Ok(Arc::new(if is_black_box { System::black_box(&system) } else { system.into() }))

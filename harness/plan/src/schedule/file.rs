@@ -164,7 +164,7 @@ fn parse_current(origin: &str, text: &str, machine: Machine) -> Result<Schedule,
             let known = workload.ops.iter().copied();
             wrong(line(raw), unknown_of("op", &op.f, workload.name, known))
         })?;
-        exists(op.node, plan.nodes).map_err(|reason| wrong(line(raw), reason))?;
+        exists(op.node, &plan.node_ids()).map_err(|reason| wrong(line(raw), reason))?;
         if op.at > LATEST || ops.last().is_some_and(|last| last.at > op.at) {
             let reason = "operations must be in order of time, and none later than a day".to_owned();
             return Err(wrong(line(raw), reason));
@@ -184,7 +184,7 @@ fn parse_current(origin: &str, text: &str, machine: Machine) -> Result<Schedule,
         let message: MessageLine = entry(raw).map_err(|(below, why)| wrong(line(raw) + below, why))?;
         let MessageLine { from, to, sequence, fate } = message;
         let mut ends = [from, to].into_iter().filter(|end| *end != NodeId::CLIENTS);
-        let both = ends.try_for_each(|end| exists(end, plan.nodes));
+        let both = ends.try_for_each(|end| exists(end, &plan.node_ids()));
         both.map_err(|reason| wrong(line(raw), reason))?;
         if matches!(fate, Override::Deliver(after) if after > LATEST) {
             return Err(wrong(line(raw), "it arrives more than a day later".to_owned()));

@@ -31,6 +31,8 @@ pub(super) fn of(program: &Program) -> ProgramInfo {
         has_user: program.has_user(),
         needs_tun: !capabilities.loopback,
         needs_loopback: !capabilities.tun,
+        speaks_maelstrom: program.client.maelstrom().is_some(),
+        has_settle: program.has_settle,
         has_hosts: roles.iter().any(|role| !role.launch.addresses().is_empty()),
         has_pods: program.has_pods(),
         refusals: program.has_agents().then(|| FaultKind::builtin().filter_map(refusal).collect()),

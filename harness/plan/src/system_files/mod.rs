@@ -23,7 +23,7 @@ use rashomon_system_file::{
 use crate::kinds::PROGRAM_KINDS;
 use crate::registry::programs::{is_compose, is_path, names};
 use crate::registry::{allowing_rollbacks, files, split_files, split_variant, workloads};
-use crate::{System, SystemKind};
+use crate::{System, SystemKind, maelstrom};
 pub use schema::{plan_schema, system_file_schema};
 
 /// The default `recovery-timeout`. It must be well above 60 s, a common period of circuit breakers and
@@ -81,20 +81,37 @@ pub fn read(
             needs_settle: info.needs_settle,
         })
         .collect();
+    let aliased = |workload: maelstrom::Workload| {
+        let own = requests.iter().find(|own| own.name == workload.name)?;
+        Some(WorkloadRequests { name: workload.alias, ..*own }).filter(|_| workload.alias != workload.name)
+    };
+    let requests =
+        [requests.clone(), maelstrom::WORKLOADS.into_iter().filter_map(aliased).collect()].concat();
     let mut program = if is_compose(path) {
         let files = split_files(path);
         Program::of_compose(&files, &name_of_project(&files[0]), &selection, export)
     } else if is_path(path) {
         let built_in = |name: &str| names().any(|known| known == name).then(|| folder_of(name));
         Program::read_selected(Path::new(path), &selection, &requests, built_in, export)
-    } else {
+    } else if names().any(|known| known == path) {
         Program::parse(&folder_of(path), &format!("{path}.toml"), &selection, &requests, export)
+    } else {
+        Program::of_executable(Path::new(path), &selection, &requests)
     }?;
+    for name in &mut program.workloads {
+        let is_custom = program.custom_workloads.iter().any(|own| own.name == *name);
+        if let Some(workload) = maelstrom::workload(name).filter(|_| !is_custom) {
+            workload.name.clone_into(name);
+        }
+    }
     check_process_crash(&program)?;
     values::check_value_size(&program)?;
     survey_pods(&mut program)?;
     let program = Arc::new(program);
     let roles = program.role_infos();
+    // A program for Maelstrom has no library with slow timers.
+    let least_timeout =
+        if program.client.maelstrom().is_some() { Recovery::PROGRAM.timeout } else { MIN_RECOVERY_TIMEOUT };
     let leads: fn(&AnyProbe) -> Option<u64> = AnyProbe::leader_term;
     let kind = SystemKind::Program { file: file.to_owned(), program: program.clone() };
     Ok(System {
@@ -119,7 +136,7 @@ pub fn read(
         isolation: program.isolation.clone(),
         settle: program.settle,
         recovery: Recovery {
-            timeout: program.recovery_timeout.unwrap_or(program.start_timeout.max(MIN_RECOVERY_TIMEOUT)),
+            timeout: program.recovery_timeout.unwrap_or(program.start_timeout.max(least_timeout)),
             is_adaptive: program.recovery_timeout.is_none(),
             ..Recovery::PROGRAM
         },

@@ -2,6 +2,7 @@
 
 use std::path::PathBuf;
 
+use rashomon_core::Shown;
 use rashomon_nemesis::can_select;
 use rashomon_plan::{KnownEntry, Plan};
 use rashomon_results::{CommandLine, RunFolder};
@@ -26,6 +27,8 @@ pub struct Settings {
     pub keep_packets: bool,
     /// Whether the run records no trace.
     pub no_trace: bool,
+    /// What is printed of a program for Maelstrom while it runs.
+    pub shown: Shown,
     /// Whether a run against real processes goes on after its first violation.
     pub full_length: bool,
     /// Whether the `[[known]]` entries of a system file apply.

@@ -16,8 +16,6 @@ pub(crate) struct Subject {
     pub(super) clients: Box<dyn Workload>,
     /// The names of the checkers.
     pub(super) checkers: &'static [&'static str],
-    /// The fraction of operations that must succeed, if there is one.
-    pub(super) availability: Option<f64>,
     /// The check and the model of a custom workload.
     pub(super) commands: Option<Box<dyn Commands>>,
     /// How many control runs may follow if this run is inconclusive. Only real processes have control runs.
@@ -30,7 +28,6 @@ impl Subject {
     /// What a run of this plan is checked against.
     pub(super) fn rules(&self, plan: &Plan, settings: &Settings) -> Rules {
         let mut rules = Rules::of(plan, self.checkers, &self.invariants);
-        rules.guarantees.availability = self.availability;
         rules.guarantees.is_control_run = settings.is_control_run;
         rules.known = settings.known(plan);
         rules
@@ -52,6 +49,9 @@ impl Subject {
                 .and_then(Result::ok)
                 .expect("the input of a plan fits its workload");
         }
+        if plan.system.speaks_maelstrom() {
+            clients.use_types_of_maelstrom();
+        }
         if plan.system.kind.is_program() {
             clients.test_storage();
             clients.track_backlog();
@@ -66,6 +66,6 @@ impl Subject {
         } else {
             plan.lock_checkers(workload.checkers).unwrap_or(workload.checkers)
         };
-        Subject { invariants, clients, checkers, availability: None, commands: None, repeats: 0, shell: None }
+        Subject { invariants, clients, checkers, commands: None, repeats: 0, shell: None }
     }
 }

@@ -14,7 +14,7 @@ use rashomon_verdict::Record;
 pub struct Finished {
     /// The counters of the network.
     pub network: Network,
-    /// The messages to and from Maelstrom's services, in a world that has them.
+    /// The messages to and from Maelstrom's services, if the nodes can use those.
     pub service_messages: Option<u64>,
 }
 

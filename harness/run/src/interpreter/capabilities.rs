@@ -12,8 +12,8 @@ pub(super) fn usage(world: &mut dyn World) -> Usage {
     world.instrumentation().map_or_default(Instrumentation::usage)
 }
 
-/// Sets the timeouts of clients to a multiple of the configured timeouts. The clients of Maelstrom
-/// programs and of async services keep their fixed timeout.
+/// Sets the timeouts of clients to a multiple of the configured timeouts. The clients of async services
+/// keep their fixed timeout.
 pub(super) fn scale_timeouts(world: &mut dyn World, times: u32) {
     if let Ok(instrumentation) = world.instrumentation() {
         instrumentation.scale_timeouts(times);

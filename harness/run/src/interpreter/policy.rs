@@ -74,7 +74,7 @@ impl Policy<'_> {
             counts_overlap: !is_by_hand
                 && plan.has_clients()
                 && !plan.is_unchecked()
-                && !matches!(kind, SystemKind::Maelstrom),
+                && !plan.system.speaks_maelstrom(),
             lists_trials: kind.is_program(),
             has_lasting_cluster: plan.is_exclusive(),
             old_data_advice: old_data_advice(plan),
@@ -91,11 +91,8 @@ impl Policy<'_> {
 }
 
 fn old_data_advice(plan: &Plan) -> Option<&'static str> {
-    // Maelstrom has names of its own for the built-in workloads.
-    let is_built_in = matches!(plan.system.kind, SystemKind::Maelstrom)
-        || rashomon_workloads::by_name(&plan.workload).is_some();
     // A user's own workload may begin with any state.
-    if plan.custom_workload().is_some() || !is_built_in {
+    if plan.custom_workload().is_some() || rashomon_workloads::by_name(&plan.workload).is_none() {
         return None;
     }
     Some(match &plan.system.kind {
@@ -107,10 +104,10 @@ fn old_data_advice(plan: &Plan) -> Option<&'static str> {
             "To start with an empty folder instead of a mounted one, add its path in the container to the role: \
              volumes = [\"/that/target\"]"
         }
-        SystemKind::Program { .. } => "Let the program keep its data in {dir}, which is empty in each run.",
-        SystemKind::Maelstrom => {
+        SystemKind::Program { .. } if plan.system.speaks_maelstrom() => {
             "Let the program keep its data in its working folder, which is empty in each run."
         }
+        SystemKind::Program { .. } => "Let the program keep its data in {dir}, which is empty in each run.",
         SystemKind::Service => "Start each run with an empty system.",
     })
 }

@@ -4,7 +4,6 @@ use std::collections::BTreeMap;
 use std::path::Path;
 
 use rashomon_adapters::ClientProtocol;
-use rashomon_core::NodeId;
 use rashomon_core::TestCommand::{Load, Verify};
 use rashomon_core::shell::quoted;
 use rashomon_system_file::{FileTemplate, IgnoredFiles, NodeContext, PlainPaths, Program, example_addresses};
@@ -26,10 +25,10 @@ pub struct Recipe {
 impl Recipe {
     /// The recipe for this many nodes, in a run whose folder is `run`.
     pub fn new(program: &Program, nodes: u16, run: &Path) -> Recipe {
-        let addresses = example_addresses(nodes);
+        let addresses = example_addresses(&program.node_ids(nodes));
         let context =
             |node| NodeContext { program, addresses: &addresses, run, plain: PlainPaths::NONE, node };
-        let contexts: Vec<_> = NodeId::first(nodes).into_iter().map(context).collect();
+        let contexts: Vec<_> = program.node_ids(nodes).into_iter().map(context).collect();
         let shell = |(when, line): (String, CommandLine)| {
             let word = |word: &String| quoted(&secrets::redact(word));
             let env = line.env.iter().map(|(name, value)| format!("{name}={}", word(value)));

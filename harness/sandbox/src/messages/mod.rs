@@ -4,6 +4,7 @@
 mod tests;
 
 use std::net::SocketAddrV4;
+use std::os::fd::RawFd;
 use std::path::PathBuf;
 
 use rashomon_system_file::{NodeCondition, NodeContext, ProgramError, RenderedFile};
@@ -44,6 +45,9 @@ pub struct SupervisedProgram {
     pub ready: Option<Ready>,
     /// The address for clients, if the program reads their requests on standard input.
     pub stdio: Option<SocketAddrV4>,
+    /// The inherited descriptors of the program's standard input and output, if the harness has their other
+    /// ends.
+    pub pipes: Option<[RawFd; 2]>,
 }
 
 impl SupervisedProgram {
@@ -78,6 +82,7 @@ impl SupervisedProgram {
             traps: Traps::default(),
             ready: Ready::of(context),
             stdio: context.uses_stdio().then(|| stdio_address(context)),
+            pipes: None,
         })
     }
 }

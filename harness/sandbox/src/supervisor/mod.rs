@@ -29,7 +29,7 @@ use std::sync::mpsc::channel;
 use std::time::Duration;
 
 use rashomon_core::Seed;
-use rashomon_linux::{signals, tree};
+use rashomon_linux::{inheritance, signals, tree};
 use rashomon_process::config::NodeConfig;
 use rashomon_process::control::{Order, Report, report};
 use rashomon_process::subprocess::{Subprocess, SubprocessError, doing};
@@ -141,6 +141,7 @@ pub fn run(config: &Path) -> Result<Infallible, SubprocessError> {
     // Isolate shared memory, so that it disappears when the program is killed. Without privileges this fails,
     // and the shared memory stays.
     let _ = rashomon_linux::namespace::isolate_shared_memory();
+    let streams = program.pipes.map(|pipes| pipes.map(inheritance::inherited));
     let (sender, orders) = channel();
     thread("orders", move || {
         for line in io::stdin().lock().lines().map_while(Result::ok) {
@@ -168,6 +169,10 @@ pub fn run(config: &Path) -> Result<Infallible, SubprocessError> {
     }
     if program.stdio.is_some() {
         command.stdin(Stdio::piped()).stdout(Stdio::piped());
+    }
+    if let Some([stdin, stdout]) = streams {
+        command.stdin(stdin.map_err(doing("taking its input"))?);
+        command.stdout(stdout.map_err(doing("taking its output"))?);
     }
     let has_layers = program.command.container.is_some();
     let roots = if program.is_fuse { program.disks } else { Vec::new() };

@@ -5,8 +5,8 @@ use std::time::Duration;
 use rashomon_core::erased::{AnyValue, NodeInput};
 use rashomon_core::switch::Fate;
 use rashomon_core::{
-    Breakpoint, Breakpoints, Event, FaultId, Link, NodeId, Passage, Point, Time, TraceEvent, WorldError,
-    is_transport, plain_debug,
+    Breakpoint, Breakpoints, Event, FaultId, FaultKind, Link, NodeId, Passage, Point, Time, TraceEvent,
+    WorldError, is_transport, plain_debug,
 };
 
 use super::{Scheduled, SimWorld};
@@ -219,8 +219,8 @@ impl Breakpoints for SimWorld {
         Ok(())
     }
 
-    fn claim_message(&mut self, id: FaultId) {
-        let Some((event, lost)) = self.trap.claim(self.now, id) else { return };
+    fn claim_message(&mut self, id: FaultId, kind: FaultKind) {
+        let Some((event, lost)) = self.trap.claim(self.now, id, kind) else { return };
         self.tracer.record(|| event);
         for (link, envelope) in lost {
             self.discard(link, envelope);

@@ -23,10 +23,10 @@ keys! {
         "nodes": Number, "how many nodes run without `--nodes` [3]";
         "workloads": TEXTS, "the workloads that the system supports. The first is the default",
             link "workloads" => "workloads.md";
-        "durable": Either(&[Flag, Text]) => true, "whether acknowledged writes must survive crashes. `false` \
+        "durable": Either(&[Flag, Text]), "whether acknowledged writes must survive crashes. `false` \
             is for nodes that keep nothing on disk. They get no faults that end processes, except from a \
             script that hits only a part of the cluster. With `\"process-crash\"`, writes must survive a \
-            kill, but a power failure may lose them",
+            kill, but a power failure may lose them [true; with `[client.maelstrom]`, false]",
             link "may lose them" => "../guide/embedded.md#stores-that-may-lose-writes";
         "locks-end-with-node": Flag => false, "whether a lock may end with the process of the node that \
             granted it, as with `flock`. It applies to the workloads `mutex` and `fenced-mutex`. Do not set \

@@ -76,7 +76,7 @@ impl Launch {
         if let Some(remote) = remote::read(table, common)? {
             return Ok(remote);
         }
-        check_keys(table.clone())?;
+        check_keys(table.clone(), common)?;
         let count = table.read("count", count)?.unwrap_or(common.count);
         let Some(image) = table.take("image") else {
             let command = CommandTemplate::read(&table.need("command")?)?;
@@ -219,6 +219,7 @@ pub(super) struct Common {
     pub(super) restart: Restart,
     pub(super) fatal_log: Option<Pattern>,
     pub(super) export: ExportImage,
+    pub(super) speaks_maelstrom: bool,
 }
 
 impl ProcessSpec {
@@ -267,7 +268,7 @@ impl ProcessSpec {
 }
 
 /// Checks the keys that need or exclude each other.
-fn check_keys(mut table: Table) -> Result<(), ProgramError> {
+fn check_keys(mut table: Table, common: &Common) -> Result<(), ProgramError> {
     let has_image = table.has("image");
     if !has_image && let Some(field) = CONTAINER.own.iter().find_map(|key| table.take(key.name)) {
         return Err(field.error("only a role with `image` can have this"));
@@ -293,7 +294,10 @@ fn check_keys(mut table: Table) -> Result<(), ProgramError> {
         (Some(true), Some(ready)) => {
             Err(ready.error("a role that runs `once` is ready when its command has succeeded"))
         }
-        (Some(false) | None, None) if !has_image => table.need("ready").map(drop),
+        (_, Some(ready)) if common.speaks_maelstrom => {
+            Err(ready.error("a program for Maelstrom is ready when it has answered `init`"))
+        }
+        (Some(false) | None, None) if !has_image && !common.speaks_maelstrom => table.need("ready").map(drop),
         _ => Ok(()),
     }
 }

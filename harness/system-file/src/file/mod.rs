@@ -125,10 +125,16 @@ fn parse_variant(
         custom_workloads: custom,
         value_size,
         explored_settings: file.read("explore", read_explore)?.unwrap_or_default(),
-        durable: durable(&file.need("durable")?)?,
+        durable: match file.read("durable", durable)? {
+            Some(durable) => durable,
+            // By Maelstrom's rules, no node crashes.
+            None if client.maelstrom().is_some() => Durable::No,
+            None => Durable::Yes,
+        },
         locks_end_with_node: file.need("locks-end-with-node")?.flag()?,
         isolation: file.read("isolation", Field::text)?,
         settle: settle.unwrap_or_default(),
+        has_settle: settle.is_some(),
         tcp_retries: file.read("tcp-retries", |field| field.number(1..256))?,
         recovery_timeout: file.read("recovery-timeout", Field::duration)?,
         expected_errors: file.read("expected-errors", expected_errors)?,

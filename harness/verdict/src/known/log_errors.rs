@@ -66,7 +66,7 @@ impl Triage<'_> {
         // Later lines may be about the shutdown at the end of the run.
         let end = self.history.ops().last().map_or(Time::MAX, |op| op.time);
         let mut errors = BTreeMap::<String, LoggedError>::new();
-        for node in NodeId::first(self.nodes) {
+        for &node in &self.nodes {
             let mut count = |time: Time, text: &str, has_traceback: bool, count: u64| {
                 let pattern = pattern(text);
                 if time > end || errors.len() >= MAX_PATTERNS && !errors.contains_key(&pattern) {

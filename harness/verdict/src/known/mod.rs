@@ -72,7 +72,7 @@ pub(crate) struct Triage<'a> {
     pub history: &'a History,
     pub names: &'a NodeNames,
     pub roles: &'a Roles,
-    pub nodes: u16,
+    pub nodes: Vec<NodeId>,
     /// When the workload began. `None` if the run ended before that.
     pub start: Option<Time>,
     /// Whether the final reads succeeded.

@@ -103,7 +103,7 @@ impl Triage<'_> {
             "durability" => false,
             _ => return None,
         };
-        Some(if is_anywhere && self.nodes > 1 { STUCK_REPLICA } else { DATA_LOSS })
+        Some(if is_anywhere && self.nodes.len() > 1 { STUCK_REPLICA } else { DATA_LOSS })
     }
 
     /// The suspects that an entry may name. An entry for a mild fault, such as a partition, must not hide
@@ -160,7 +160,7 @@ impl Triage<'_> {
                 let mut nodes: BTreeSet<_> =
                     ops.filter_map(|op| op.node.as_ref()?.parse().ok()).chain(node).collect();
                 if nodes.is_empty() {
-                    nodes.extend(NodeId::first(self.nodes));
+                    nodes.extend(&self.nodes);
                 } else if node.is_none() {
                     nodes.extend(self.suspects(&found.blame).iter().flat_map(|fault| &fault.nodes));
                 }

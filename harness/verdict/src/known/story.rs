@@ -165,7 +165,7 @@ impl Triage<'_> {
             Reverse((tally.continues, is_error(&tally.text), tally.counts[1] == 0, tally.counts[2]))
         };
         let mut lines = Vec::new();
-        for node in NodeId::first(self.nodes) {
+        for &node in &self.nodes {
             // Show only the errors of a node that a fault has hit, since any restart logs many new lines.
             let was_hit = suspects.iter().any(|fault| fault.nodes.contains(&node));
             let mut own = self.tallies(node, [calm, since, until], healed);

@@ -13,7 +13,7 @@ const SYSTEM: SystemInfo = SystemInfo { name: "kv", workloads: &["register"], ..
 
 /// The default plan for an exercise of Maelstrom.
 fn plan(info: &SystemInfo) -> Plan {
-    let system = Some(Arc::new(System::new(SystemKind::Maelstrom, info)));
+    let system = Some(Arc::new(System::new(SystemKind::Service, info)));
     let flags = PlanFile { system: Some(info.name.to_owned()), ..PlanFile::default() };
     Request::new(flags).with_system(system).resolve_or(1).unwrap()
 }
@@ -34,7 +34,7 @@ fn rules(plan: &Plan) -> Rules {
 #[test]
 fn the_guarantees_follow_from_the_system_and_the_selected_trials() {
     let guarantees = rules(&plan(&SystemInfo { settle: SECOND * 2, ..SYSTEM })).guarantees;
-    assert!(guarantees.is_black_box && guarantees.may_avoid_faults && !guarantees.is_selection);
+    assert!(guarantees.is_black_box && !guarantees.may_avoid_faults && !guarantees.is_selection);
     assert_eq!(guarantees.recovery_time, SECOND * 12);
     let pacing =
         Pacing::Adaptive(AdaptiveOptions { only: vec!["kill".into()], ..AdaptiveOptions::default() });

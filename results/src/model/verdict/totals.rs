@@ -30,6 +30,10 @@ pub struct Totals {
     /// Number of times a node was started again. Counted for a black box, and with the adaptive nemesis.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub restarts: Option<u64>,
+    /// The longest time in which a program served no read, or no write, although a majority of its nodes
+    /// could talk. In nanoseconds.
+    #[serde(default, rename = "longest_outage_ns", skip_serializing_if = "Option::is_none")]
+    pub longest_outage: Option<Time>,
     /// From the start of the run to its last op, in nanoseconds.
     #[serde(rename = "duration_ns")]
     pub duration: Time,

@@ -1,4 +1,4 @@
-//! The grid of systems and faults as text.
+//! The tables with a row for each system as text.
 
 use std::cmp::Ordering;
 
@@ -6,8 +6,8 @@ use rashomon_core::FaultKind;
 
 use super::page::Page;
 use crate::Status;
-use crate::model::systems::{Cell, Grid};
-use crate::text::describe;
+use crate::model::systems::{Cell, Grid, Row};
+use crate::text::{describe, grades};
 
 const LEGEND: &str = "worst run with the fault: + valid, X invalid, k known, ? unknown, 0 proved nothing; \
      - no effect; empty: not tried";
@@ -39,6 +39,30 @@ fn positions(names: &[&str], lines: usize) -> Vec<usize> {
 }
 
 impl Page {
+    /// Adds the result, the longest outage, the finding and the report of each system.
+    pub(super) fn grades(&mut self, grid: &Grid<'_>) {
+        let name = |row: &Row<'_>| describe::clean(row.system, 40);
+        let widest = grid.rows.iter().map(|row| name(row).chars().count()).fold("system".len(), usize::max);
+        self.blank();
+        self.line(self.paint.faint(&format!("  {:widest$}  {:8}  {}", "system", "result", grades::OUTAGE)));
+        for row in &grid.rows {
+            let result = self.paint.validity(row.status, &format!("{:8}", row.word(row.status)));
+            let (outage, width) = (grades::outage(row), grades::OUTAGE.len());
+            let report = describe::clean(&grades::report(row), usize::MAX);
+            self.line(
+                format!("  {:widest$}  {result}  {outage:>width$}  {report}", name(row))
+                    .trim_end()
+                    .to_owned(),
+            );
+            for line in
+                self.wrapped(&grades::finding(row), 6).into_iter().filter(|line| !line.trim().is_empty())
+            {
+                self.line(line);
+            }
+        }
+        self.line(self.paint.faint(&format!("  ({})", grades::OUTAGE_NOTE)));
+    }
+
     /// Adds a row for each system. The names of the faults take as many lines as the width requires.
     pub(super) fn grid(&mut self, grid: &Grid<'_>) {
         let systems: Vec<String> = grid.rows.iter().map(|row| describe::clean(row.system, 40)).collect();

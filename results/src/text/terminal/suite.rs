@@ -9,6 +9,7 @@ use super::page::{Page, Style};
 use super::run::Shown;
 use crate::model::systems::Grid;
 use crate::model::{assertions, trials};
+use crate::text::grades;
 use crate::{Baseline, Case, EntryInfo, FindingGroup, Status, Suite};
 
 /// Maximum number of findings and of other failed cases: in a summary, and in a verbose verdict.
@@ -36,6 +37,9 @@ pub fn render_suite(suite: &Suite, example: Option<&Shown<'_>>, style: Style) ->
     page.services(&services);
     if suite.has_several_systems() {
         page.grid(&Grid::of(suite));
+    }
+    if grades::are_shown(suite) {
+        page.grades(&Grid::of(suite));
     }
     page.blank();
     if let Some(tally) = trials::tally(suite.cases.iter().flat_map(|case| &case.trials)) {

@@ -3,8 +3,11 @@
 use std::path::PathBuf;
 use std::time::Duration;
 
-use clap::{Args, Subcommand, ValueEnum};
+use clap::{Args, Subcommand};
 use rashomon_checkers::isolation::Level;
+use rashomon_plan::{Availability, Measure};
+
+use rashomon_system_file::{Distribution, Topology};
 
 use crate::output::flags::OutputArguments;
 
@@ -23,7 +26,7 @@ pub(crate) enum MaelstromCommand {
 /// Run a program as the nodes of a cluster, and check what its clients saw.
 ///
 /// The program reads messages from its standard input and writes messages to its standard output, one JSON
-/// object per line. The flags are those of Maelstrom.
+/// object per line. The flags are those of Maelstrom, and are translated for `rashomon test`.
 #[derive(Debug, Args)]
 #[command(after_help = "\
 Examples:
@@ -42,9 +45,9 @@ pub(crate) struct MaelstromTestArguments {
     /// Arguments for the program.
     #[arg(last = true, value_name = "ARGUMENT")]
     pub(crate) arguments: Vec<String>,
-    /// Run this many nodes, which are called n0, n1, ... [default: the five nodes n1 to n5]
-    #[arg(long, value_name = "N", value_parser = clap::value_parser!(u16).range(1..=32))]
-    pub(crate) node_count: Option<u16>,
+    /// Run this many nodes, which are called n0, n1, ...
+    #[arg(long, value_name = "N", default_value_t = 5, value_parser = clap::value_parser!(u16).range(1..=32))]
+    pub(crate) node_count: u16,
     /// Operations per second over all clients.
     #[arg(long, default_value_t = 5, value_parser = clap::value_parser!(u32).range(1..))]
     pub(crate) rate: u32,
@@ -58,8 +61,8 @@ pub(crate) struct MaelstromTestArguments {
     #[arg(long, value_name = "MILLISECONDS", default_value_t = 0)]
     pub(crate) latency: u32,
     /// How latencies are distributed.
-    #[arg(long, value_name = "TYPE", default_value = "constant")]
-    pub(crate) latency_dist: Distribution,
+    #[arg(long, value_name = "TYPE", default_value = "constant", value_parser = Distribution::NAMES.map(|(name, _)| name))]
+    pub(crate) latency_dist: String,
     /// The faults to choose from, separated by commas: partition, kill, pause, restart, delay, jitter, loss,
     /// duplicate, reorder, corrupt; or `packet` for all faults of single messages.
     #[arg(long, value_name = "FAULTS", default_value = "none", hide_default_value = true)]
@@ -68,11 +71,11 @@ pub(crate) struct MaelstromTestArguments {
     #[arg(long, value_name = "SECONDS", default_value = "10", value_parser = seconds)]
     pub(crate) nemesis_interval: Duration,
     /// The neighbours that nodes get in the workload broadcast [default: grid].
-    #[arg(long, value_name = "SHAPE")]
-    pub(crate) topology: Option<Shape>,
+    #[arg(long, value_name = "SHAPE", value_parser = Topology::NAMES.map(|(name, _)| name))]
+    pub(crate) topology: Option<String>,
     /// The fraction of operations that must succeed, from 0 to 1, or `total` for all of them.
-    #[arg(long, value_name = "FRACTION", value_parser = fraction)]
-    pub(crate) availability: Option<f64>,
+    #[arg(long, value_name = "FRACTION")]
+    pub(crate) availability: Option<Availability>,
     /// The isolation level that transactions must have [default: strict-serializable].
     #[arg(long, value_name = "LEVEL")]
     pub(crate) consistency_models: Option<Level>,
@@ -100,6 +103,14 @@ pub(crate) struct MaelstromTestArguments {
     /// The number that all random choices are derived from [default: a new one, which is printed].
     #[arg(long, short = 's')]
     pub(crate) seed: Option<u64>,
+    /// Run this many different seeds, from --seed on, or else from 0.
+    #[arg(long, value_name = "N", value_parser = clap::value_parser!(u64).range(1..))]
+    pub(crate) seeds: Option<u64>,
+    /// Say which findings are new, still there or gone since the results in this folder.
+    #[arg(long, value_name = "FOLDER")]
+    pub(crate) baseline: Option<PathBuf>,
+    #[command(flatten)]
+    pub(crate) limits: Option<Measure>,
     #[command(flatten)]
     pub(crate) output: OutputArguments,
 }
@@ -124,42 +135,6 @@ impl Concurrency {
     pub(crate) fn clients(self, nodes: usize) -> usize {
         if self.per_node { self.number * nodes } else { self.number }
     }
-}
-
-/// A distribution of latencies.
-#[derive(Clone, Copy, Debug, ValueEnum)]
-pub(crate) enum Distribution {
-    /// Always the mean.
-    Constant,
-    /// Each latency up to twice the mean is equally likely.
-    Uniform,
-    /// Most latencies are short, and a few very long.
-    Exponential,
-}
-
-/// How nodes are connected.
-#[derive(Clone, Copy, Debug, ValueEnum)]
-pub(crate) enum Shape {
-    /// In a square, each with at most four neighbours.
-    Grid,
-    /// In a line.
-    Line,
-    /// Each with all others.
-    Total,
-    /// In a tree with two children each.
-    #[value(alias = "tree2")]
-    Tree,
-    /// In a tree with three children each.
-    Tree3,
-    /// In a tree with four children each.
-    Tree4,
-}
-
-/// Parses a number from 0 to 1. The word `total` means 1.
-fn fraction(text: &str) -> Result<f64, String> {
-    let fraction = if text == "total" { Some(1.0) } else { text.parse().ok() };
-    let fraction = fraction.filter(|fraction| (0.0..=1.0).contains(fraction));
-    fraction.ok_or_else(|| "it must be a number from 0 to 1, or `total`".to_owned())
 }
 
 /// Parses a positive time of up to one day. A number without a unit counts seconds, as in Maelstrom.

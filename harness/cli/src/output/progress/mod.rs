@@ -15,7 +15,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use indicatif::{ProgressBar, ProgressDrawTarget, ProgressStyle};
-use rashomon_core::{DiskKind, FabricKind, NodeId};
+use rashomon_core::{DiskKind, FabricKind};
 use rashomon_plan::Plan;
 use rashomon_results::counted;
 use rashomon_run::progress::{Event, Observer};
@@ -36,12 +36,7 @@ fn overdue(passed: Duration, limit: Duration, stalled: Duration) -> Option<Strin
 
 /// Shows a single run. The live view is cleared when the observer is dropped.
 pub(crate) fn observer(plan: &Plan) -> Box<dyn Observer> {
-    observer_of_nodes(plan, &NodeId::first(plan.nodes))
-}
-
-/// Like [`observer`], for a world that numbers its nodes differently.
-pub(crate) fn observer_of_nodes(plan: &Plan, nodes: &[NodeId]) -> Box<dyn Observer> {
-    if is_drawn() { live_view(&Screen::start(None), "", plan, nodes) } else { log(plan) }
+    if is_drawn() { live_view(&Screen::start(None), "", plan) } else { log(plan) }
 }
 
 /// Shows a single run as plain lines, also on a terminal.
@@ -52,11 +47,11 @@ pub(crate) fn log(plan: &Plan) -> Box<dyn Observer> {
     Box::new(Log::new(plan))
 }
 
-fn live_view(screen: &Arc<Screen>, name: &str, plan: &Plan, nodes: &[NodeId]) -> Box<dyn Observer> {
+fn live_view(screen: &Arc<Screen>, name: &str, plan: &Plan) -> Box<dyn Observer> {
     for line in heading(plan) {
         screen.print(line);
     }
-    Box::new(screen.begin(name, Some(Run::new(plan, nodes, Detail::Strips))))
+    Box::new(screen.begin(name, Some(Run::new(plan, &plan.node_ids(), Detail::Strips))))
 }
 
 /// Shows only the long waits of a run, above the progress bar of its command. The text is the name of the
@@ -88,7 +83,7 @@ impl SuiteView {
     /// Shows a case with real processes: like a single run if there is one job, and otherwise in one row.
     pub(crate) fn observer(&self, name: &str, plan: &Plan, jobs: usize) -> Box<dyn Observer> {
         match jobs {
-            1 if is_drawn() => live_view(&self.0, name, plan, &NodeId::first(plan.nodes)),
+            1 if is_drawn() => live_view(&self.0, name, plan),
             1 => log(plan),
             _ => Box::new(self.trial_lines(name, plan, || true)),
         }
@@ -101,8 +96,7 @@ impl SuiteView {
         plan: &Plan,
         is_named: F,
     ) -> impl Observer + use<'a, F> {
-        let case =
-            self.0.begin(name, is_drawn().then(|| Run::new(plan, &NodeId::first(plan.nodes), Detail::Row)));
+        let case = self.0.begin(name, is_drawn().then(|| Run::new(plan, &plan.node_ids(), Detail::Row)));
         let name = name.to_owned();
         TrialLines::new(case, move || is_named().then(|| name.clone()))
     }
@@ -147,7 +141,7 @@ fn heading(plan: &Plan) -> impl Iterator<Item = String> {
     let disk = if plan.disk == DiskKind::Default { String::new() } else { format!(", disk {}", plan.disk) };
     let fabric = match plan.fabric {
         FabricKind::Tun => ", fabric tun",
-        FabricKind::Loopback if plan.system.kind.is_program() && !plan.is_exclusive() => {
+        FabricKind::Loopback if plan.bypasses_harness() && !plan.is_exclusive() => {
             ", fabric loopback (without network faults)"
         }
         FabricKind::Loopback => "",

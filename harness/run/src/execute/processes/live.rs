@@ -7,11 +7,11 @@ use std::time::{Duration, Instant, SystemTime};
 use rashomon_core::client::Policy;
 use rashomon_core::erased::ProbeParser;
 use rashomon_core::{
-    AnyProbe, DataLoss, DiskKind, FaultKind, Need, NodeId, ProbeKind, Roles, RunId, Validity, WorldError,
+    AnyProbe, DataLoss, DiskKind, FaultKind, Need, NodeId, ProbeKind, RunId, Validity, WorldError,
 };
 use rashomon_live::links::Links;
 use rashomon_live::logging::{self, OrLog};
-use rashomon_live::{Config, LiveWorld, PodLease, Traps};
+use rashomon_live::{Config, LiveWorld, PodLease, Traps, pipes};
 use rashomon_plan::{Nemesis, Plan, SystemKind};
 use rashomon_results::RunFolder;
 
@@ -95,18 +95,19 @@ pub(super) fn run(
                     (Some(system), None)
                 }
                 SystemKind::Program { program, .. } => (None, Some(program)),
-                SystemKind::Maelstrom | SystemKind::Service => unreachable!("these have worlds of their own"),
+                SystemKind::Service => unreachable!("a service has a world of its own"),
             };
             let parse_probe =
                 system.map_or(AnyProbe::parse::<()> as ProbeParser, |system| system.parse_probe);
-            let roles = Roles::assign(&plan.system.roles, &NodeId::first(plan.nodes)).ok();
+            let maelstrom = program.and_then(|program| program.client.maelstrom());
             let run = fresh_id(plan);
             let name = &plan.system.name;
             let folder = folder.to_owned();
             let config = Config::named(name, parse_probe, plan.nodes, plan.seed, run, folder);
             let policy = Policy { sessions: plan.system.sessions, ..Policy::default() };
             let (policy, ready_timeout) = program.map_or((policy, config.ready_timeout), |program| {
-                (Policy::for_program(program.timeout, plan.retry_interval()), program.start_timeout)
+                let timeout = maelstrom.map_or(program.timeout, |client| client.timeout(&plan.workload));
+                (Policy::for_program(timeout, plan.retry_interval()), program.start_timeout)
             });
             let disk = (program.is_some() && needs_own_disk(plan, &kinds)).then_some(plan.disk);
             let config = Config {
@@ -133,14 +134,22 @@ pub(super) fn run(
                 keep_packets: settings.keep_packets,
                 executable: settings.executable.clone(),
                 tracer: super::tracer::start(trace, system),
-                reference: system.copied().zip(roles),
+                reference: system.copied(),
+                roles: plan.system.has_whole_messages().then(|| plan.roles()),
+                // Maelstrom's clients ask only one node, and its limit of availability counts on that.
+                retries: maelstrom.is_none() || plan.availability.is_none(),
+                pipes: maelstrom.map(|client| pipes::Settings {
+                    latency: client.latency,
+                    topology: (plan.workload == "broadcast").then_some(client.topology),
+                    shown: settings.shown,
+                }),
                 ..config
             };
             Ok(Box::new(LiveWorld::start_unless(config, interrupted)?))
         });
     let outcome = outcome.inspect_err(|error| tracing::error!("{error}"))?;
     if outcome.verdict.valid == Validity::Valid && !settings.keep_data {
-        let nodes = NodeId::first(plan.nodes).into_iter().map(|node| outcome.folder.node(node));
+        let nodes = plan.node_ids().into_iter().map(|node| outcome.folder.node(node));
         let folders = nodes.chain(outcome.folder.crash_folders());
         let data = folders.flat_map(|folder| ["data", "wal"].map(|name| folder.join(name)));
         let shared = rashomon_system_file::Program::shared_folder(outcome.folder.path());
@@ -152,7 +161,7 @@ pub(super) fn run(
 }
 
 /// Logs to the run's folder until the guard is dropped.
-pub(super) fn start_log(folder: &RunFolder) -> Result<tracing::dispatcher::DefaultGuard, RunError> {
+fn start_log(folder: &RunFolder) -> Result<tracing::dispatcher::DefaultGuard, RunError> {
     logging::start(folder.path()).map_err(|source| RunError::Start {
         names: rashomon_core::NodeNames::default(),
         source: WorldError::Io { context: "creating harness.log".to_owned(), source },
@@ -179,12 +188,11 @@ fn tracked_roles(plan: &Plan, kinds: &BTreeSet<FaultKind>, has_trace: bool) -> O
         || kinds.iter().any(|kind| kind.is_connection() || kind.spec().destroys == DataLoss::Unsynced);
     let clients =
         plan.system.declared.has_client_program.then(|| (NodeId::CLIENTS, NodeId::CLIENTS.to_string()));
-    if !is_needed || plan.nodes <= 1 && clients.is_none() || !plan.system.kind.is_program() {
+    if !is_needed || plan.nodes <= 1 && clients.is_none() || plan.system.has_whole_messages() {
         return None;
     }
-    let nodes = NodeId::first(plan.nodes);
-    let roles = Roles::assign(&plan.system.roles, &nodes).ok()?;
-    let nodes = nodes.into_iter().map(|node| Some((node, roles.of(node)?.name.clone())));
+    let roles = plan.roles();
+    let nodes = plan.node_ids().into_iter().map(|node| Some((node, roles.of(node)?.name.clone())));
     nodes.chain(clients.map(Some)).collect()
 }
 

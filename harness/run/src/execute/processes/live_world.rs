@@ -1,11 +1,10 @@
-//! The worlds of real processes as [`RunWorld`]s.
+//! The world of real processes as a [`RunWorld`].
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::path::PathBuf;
 
 use rashomon_core::{DataOutside, NodeId, WorldError};
-use rashomon_live::maelstrom::MaelstromWorld;
-use rashomon_live::{LiveWorld, LogFindings};
+use rashomon_live::LiveWorld;
 use rashomon_results::{Network, NodeReport, Note, NoteKind};
 use rashomon_verdict::Record;
 
@@ -36,7 +35,9 @@ impl RunWorld for LiveWorld {
     }
 
     fn add_facts(&self, record: &mut Record) {
-        add_log_findings(self.logs(), record);
+        let logs = self.logs();
+        assertions::check(&logs, record);
+        log_matches::report(logs, record);
         record.notes.extend(self.pod_notes().into_iter().map(|text| Note::new(NoteKind::Pods, text)));
         record.notes.extend(self.localhost_hints().into_iter().map(|hint| Note::new(NoteKind::Advice, hint)));
     }
@@ -44,21 +45,6 @@ impl RunWorld for LiveWorld {
     fn finish(&mut self) -> Result<Finished, WorldError> {
         self.shutdown().map(report)
     }
-}
-
-impl RunWorld for MaelstromWorld {
-    fn add_facts(&self, record: &mut Record) {
-        add_log_findings(self.logs(), record);
-    }
-
-    fn finish(&mut self) -> Result<Finished, WorldError> {
-        Ok(report(self.shutdown()))
-    }
-}
-
-fn add_log_findings(logs: BTreeMap<NodeId, LogFindings>, record: &mut Record) {
-    assertions::check(&logs, record);
-    log_matches::report(logs, record);
 }
 
 /// Converts the counters of real processes to their stored form.

@@ -8,7 +8,6 @@ mod live;
 mod live_world;
 mod log_matches;
 mod machine;
-mod maelstrom;
 mod tracer;
 
 use super::Subject;
@@ -16,7 +15,6 @@ use crate::custom::CustomTest;
 pub use clusters::live;
 pub use live::shell;
 pub use machine::{LOCAL_MACHINE, read_program};
-pub use maelstrom::{MaelstromTest, maelstrom};
 
 impl Subject {
     /// A workload that a system file defines.
@@ -25,7 +23,6 @@ impl Subject {
             invariants: Vec::new(),
             clients: test.clients(),
             checkers: test.checkers(),
-            availability: None,
             commands: Some(Box::new(test)),
             repeats: 0,
             shell: None,

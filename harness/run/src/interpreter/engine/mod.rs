@@ -191,7 +191,11 @@ impl<'a> Interpreter<'a> {
         }
         record.notes.extend(budget_notes);
         self.faults.report_points(&mut record);
+        let has_outages = self.services.outages().is_some() && record.totals.tested > Time::ZERO;
         self.services.finish(now, &mut record);
+        let longest =
+            self.faults.majority.longest_outage(&record.outages, record.totals.start, &record.stalls);
+        record.totals.longest_outage = has_outages.then_some(Time::ZERO + longest);
         record
     }
 

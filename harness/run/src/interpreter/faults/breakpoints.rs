@@ -61,7 +61,8 @@ impl Faults {
                 self.active.get(id).map(Disruption::kind)
             }
         };
-        if kind.is_none_or(|kind| kind.takes_crash_point() || kind.is_connection()) {
+        let is_awaited = |kind| self.breakpoints.reached.as_ref().is_some_and(|(_, point)| point.takes(kind));
+        if kind.is_none_or(|kind| kind.takes_crash_point() || kind.is_connection() || is_awaited(kind)) {
             Ok(())
         } else {
             self.breakpoints.replace(Vec::new(), world)

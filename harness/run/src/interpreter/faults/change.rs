@@ -78,7 +78,7 @@ impl Faults {
                 self.record_point(&mut entry, &disruption);
                 sink.schedule(&entry)?;
                 if entry.point.as_ref().and_then(Point::message).is_some() {
-                    world.breakpoints()?.claim_message(id);
+                    world.breakpoints()?.claim_message(id, disruption.kind());
                 }
                 let description = self.describe(id, &disruption);
                 let begun = world.now();
@@ -86,6 +86,7 @@ impl Faults {
                 sink.trace(&|| TraceEvent::Fault { at: begun, id, text: text() });
                 // Active from the first attempt: an injection that fails half-way is healed as well.
                 self.active.insert(id, disruption.clone());
+                self.majority.observe(begun, &self.nodes, &Vec::from_iter(self.active.values()));
                 self.record_injection(&entry, &disruption, &description, world.now());
                 Ok(Some(Change { id, disruption, description, is_healing: false, begun }))
             }
@@ -117,6 +118,7 @@ impl Faults {
         if is_healing {
             let impact = result?;
             self.active.remove(&id);
+            self.majority.observe(now, &self.nodes, &Vec::from_iter(self.active.values()));
             return self.record_healing(change, impact, now, sink, reporter);
         }
         if let Err(error) = result {

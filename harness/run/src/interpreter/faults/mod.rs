@@ -6,6 +6,7 @@ mod effect;
 pub(super) mod first_start;
 mod leaders;
 mod log;
+mod majority;
 mod membership;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -56,6 +57,7 @@ pub(crate) struct Faults {
     at_points: BTreeMap<FaultId, Point>,
     leaders: Leaders,
     pub(super) active: BTreeMap<FaultId, Disruption>,
+    pub(super) majority: majority::Majority,
     failed_requests: FailedRequests,
     /// The highest fault id so far.
     last_id: Option<FaultId>,
@@ -103,6 +105,7 @@ impl Faults {
             breakpoints: Breakpoints::default(),
             at_points: BTreeMap::new(),
             active: BTreeMap::new(),
+            majority: majority::Majority::default(),
             failed_requests: FailedRequests::default(),
             last_id: None,
             late_until: None,

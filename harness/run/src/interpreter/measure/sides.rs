@@ -42,7 +42,7 @@ pub(crate) struct Sides {
 impl Sides {
     pub(super) fn new(plan: &Plan) -> Sides {
         let is_measured = plan.measure.is_some_and(|measure| measure.sides == Some(true));
-        Sides { is_measured, nodes: NodeId::first(plan.nodes), ..Sides::default() }
+        Sides { is_measured, nodes: plan.node_ids(), ..Sides::default() }
     }
 
     /// Records the start of a fault. `open` has the numbers of the requests that are under way.

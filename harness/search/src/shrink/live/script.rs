@@ -16,7 +16,7 @@ pub(super) struct Layout {
 
 impl Layout {
     pub(super) fn of(plan: &Plan) -> Layout {
-        Layout { nodes: NodeId::first(plan.nodes), roles: plan.roles() }
+        Layout { nodes: plan.node_ids(), roles: plan.roles() }
     }
 
     pub(super) fn resolve(&self, fault: &Fault, leader: Option<NodeId>, seed: Seed) -> Option<Disruption> {

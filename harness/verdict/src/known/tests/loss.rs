@@ -87,7 +87,7 @@ fn a_key_that_is_written_once_is_lost_unless_a_final_read_at_another_node_finds_
         ("91 a read 7 final", 2, "wrong-value"),
     ] {
         let history = history(&format!("2 a write 1; {reads}"));
-        let finding = Triage { nodes, ..run(&history) }.checked_by("write-once");
+        let finding = Triage { nodes: NodeId::first(nodes), ..run(&history) }.checked_by("write-once");
         assert_eq!(finding.symptom, symptom, "{reads}");
         assert!(!finding.effect.contains("old value"), "{}", finding.effect);
     }

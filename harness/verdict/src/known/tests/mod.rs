@@ -161,7 +161,7 @@ fn run(history: &History) -> Triage<'_> {
         history,
         names: &NAMES,
         roles: &ROLES,
-        nodes: 2,
+        nodes: NodeId::first(2),
         start: Some(time(1)),
         is_complete: true,
         final_reads: history.ops().partition_point(|op| op.time < time(FINAL_READS)) as u64..u64::MAX,

@@ -74,14 +74,15 @@ impl Destination {
     ];
 
     fn parse(name: &str, plan: &Plan) -> Result<Destination, String> {
-        let nodes = plan.nodes;
+        let nodes = plan.node_ids();
+        let (first, last) = (nodes[0], nodes[nodes.len() - 1]);
         if let Ok(node) = plan.system.names().parse(name) {
-            return rashomon_plan::exists(node, nodes).map(|()| Destination::Node(node));
+            return rashomon_plan::exists(node, &nodes).map(|()| Destination::Node(node));
         }
         let named =
             Destination::NAMED.iter().find(|(own, _)| *own == name).map(|(_, destination)| *destination);
         let listed: Vec<String> = plan.system.names().iter().map(|(_, name)| format!("@{name}")).collect();
-        let all = if listed.is_empty() { format!("@n1 to @n{nodes}") } else { listed.join(", ") };
+        let all = if listed.is_empty() { format!("@{first} to @{last}") } else { listed.join(", ") };
         named.ok_or_else(|| format!("`@{name}` is not {all}, @leader, @follower or @target"))
     }
 }

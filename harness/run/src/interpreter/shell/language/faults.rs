@@ -53,7 +53,7 @@ pub(super) fn parse(kind: FaultKind, words: &[&str], plan: &Plan) -> Result<(Fau
     if let [from, "->", to] = targets[..] {
         point.extend([("from".to_owned(), from.into()), ("to".to_owned(), to.into())]);
         if ["request", "reply-to", "after-reply-to", "push"].iter().all(|key| !point.contains_key(*key)) {
-            let is_request = kind == FaultKind::Stall || !plan.system.kind.is_program();
+            let is_request = kind == FaultKind::Stall || plan.system.has_whole_messages();
             point.insert(if is_request { "request" } else { "reply-to" }.to_owned(), "*".into());
         }
         targets.clear();

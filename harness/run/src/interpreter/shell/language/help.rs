@@ -1,6 +1,6 @@
 //! The help of a shell, made from what the workload and the faults declare.
 
-use rashomon_core::{FaultKind, NodeId, Value};
+use rashomon_core::{FaultKind, Value};
 use rashomon_plan::{Plan, registry};
 use rashomon_results::terminal::{Align, Table, wrap};
 use rashomon_workloads::Syntax;
@@ -85,7 +85,8 @@ impl Language {
 
     /// The words that can be completed after the first of a line.
     pub(crate) fn arguments(&self, plan: &Plan) -> Vec<String> {
-        let nodes = NodeId::first(plan.nodes)
+        let nodes = plan
+            .node_ids()
             .into_iter()
             .map(|node| self.names.of(node))
             .flat_map(|node| [format!("@{node}"), node]);
@@ -136,7 +137,7 @@ fn fault(kind: FaultKind, plan: &Plan, width: usize) -> String {
         _ => target,
     };
     let mut text = format!("TARGET: {targets}. The default is {default}.");
-    if plan.system.kind.is_program() && plan.nodes > 1 && rashomon_results::Tries::KINDS.contains(&kind) {
+    if !plan.system.has_whole_messages() && plan.nodes > 1 && rashomon_results::Tries::KINDS.contains(&kind) {
         text += " With `ROLE -> ROLE` as the target, it waits for a message between them. Add request=NAME, \
                  reply-to=NAME or push=NAME to choose one.";
     } else if plan.nodes > 1 && kind.takes_crash_point() {

@@ -18,6 +18,17 @@ pub enum Topology {
 }
 
 impl Topology {
+    /// The topologies that Maelstrom has, each with its name.
+    pub const NAMES: [(&str, Topology); 7] = [
+        ("grid", Topology::Grid),
+        ("line", Topology::Line),
+        ("total", Topology::Total),
+        ("tree", Topology::Tree(2)),
+        ("tree2", Topology::Tree(2)),
+        ("tree3", Topology::Tree(3)),
+        ("tree4", Topology::Tree(4)),
+    ];
+
     /// The neighbours of each node.
     pub fn neighbours(self, nodes: &[NodeId]) -> BTreeMap<NodeId, Vec<NodeId>> {
         let side = (1..=nodes.len()).find(|side| side * side >= nodes.len()).unwrap_or(1);

@@ -2,9 +2,15 @@
 
 use std::borrow::Cow;
 
+use rashomon_core::Value;
 use rashomon_core::rpc::Body;
+use rashomon_process::trace::Label;
+use rashomon_user_text::secrets;
 use serde::{Deserialize, Serialize};
 use serde_json::value::RawValue;
+
+/// How many characters of a body the trace keeps.
+const MAX_TRACED: usize = 300;
 
 /// A message whose body is not parsed: most bodies concern only the receiver.
 #[derive(Debug, Deserialize)]
@@ -41,15 +47,32 @@ impl<'a> Message<'a> {
             .map_err(|error| format!("its body cannot be read: {error}"))
     }
 
-    /// The type of the body, for the trace.
-    pub(super) fn kind(&self) -> String {
-        #[derive(Deserialize)]
-        struct Kind<'a> {
-            #[serde(borrow, rename = "type")]
-            kind: Cow<'a, str>,
-        }
-        serde_json::from_str::<Kind<'_>>(self.body.get())
-            .map_or_else(|_| String::new(), |body| format!("{:.60}", body.kind))
+    /// The fields of the body that say what the message is. A field of another type counts as missing.
+    pub(super) fn header(&self) -> Header {
+        serde_json::from_str(self.body.get()).unwrap_or_default()
+    }
+}
+
+/// The fields that all bodies may have.
+#[derive(Debug, Default, Deserialize)]
+#[serde(default)]
+pub(super) struct Header {
+    #[serde(rename = "type")]
+    pub(super) kind: Value,
+    pub(super) in_reply_to: Value,
+}
+
+/// The type and the fields of the message in a line, for the trace and for breakpoints.
+pub(crate) fn label(line: &[u8]) -> Label {
+    let Ok(message) = Message::parse(line) else { return Label::default() };
+    let Header { kind, in_reply_to } = message.header();
+    // Cutting the text first could cut a secret in two.
+    let body = secrets::redact(message.body.get());
+    Label {
+        kind: format!("{:.60}", kind.as_str().unwrap_or_default()),
+        reply: !in_reply_to.is_null(),
+        text: format!("{body:.MAX_TRACED$}"),
+        ..Label::default()
     }
 }
 
@@ -83,7 +106,7 @@ mod tests {
     fn a_message_has_a_sender_a_receiver_and_an_object() {
         let text = br#"{"id":7,"dest":"n2","src":"n\u0031","body":{"type":"gossip","seen":[1]}}"#;
         let message = Message::parse(text).unwrap();
-        assert_eq!((&*message.src, &*message.dest, message.kind()), ("n1", "n2", "gossip".to_owned()));
+        assert_eq!((&*message.src, &*message.dest, label(text).kind), ("n1", "n2", "gossip".to_owned()));
         assert_eq!(
             Message::parse(&line("n1", "n2", &message.body().unwrap())).unwrap().body(),
             message.body()
@@ -110,7 +133,7 @@ mod tests {
         #[test]
         fn no_line_panics(line in lines(&["src", "dest", "body", "type"])) {
             if let Ok(message) = Message::parse(&line) {
-                drop((message.body(), message.kind()));
+                drop((message.body(), label(&line)));
             }
         }
     }
