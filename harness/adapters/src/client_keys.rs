@@ -27,7 +27,7 @@ keys! {
         "stdio": Table(&STDIO), "the node reads requests on standard input, and writes replies on standard \
             output";
         "maelstrom": Table(&MAELSTROM), "the nodes speak Maelstrom's protocol, with clients and with each other",
-            link "Maelstrom's protocol" => "maelstrom.md";
+            link "Maelstrom's protocol" => "../guide/maelstrom.md";
     }
 
     TIMEOUT {

@@ -47,7 +47,12 @@ pub(crate) fn with_findings(
         settle: rules.settle,
         evidence: &RunEvidence { folder, run, cache: RefCell::default() },
     };
-    triage.apply(verdict, control_run)
+    let mut verdict = triage.apply(verdict, control_run);
+    if rules.speaks_maelstrom {
+        // Such a program usually has no system file that could take an entry.
+        verdict.findings.iter_mut().for_each(|finding| finding.entry = None);
+    }
+    verdict
 }
 
 struct RunEvidence<'a> {

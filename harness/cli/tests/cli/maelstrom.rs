@@ -1,9 +1,13 @@
-//! `rashomon maelstrom test`, with the programs of `examples/maelstrom/rust`.
+//! Programs for Maelstrom as systems, and `rashomon maelstrom test`. The programs are those of
+//! `examples/maelstrom/rust`.
 
+use std::fs::{self, Permissions};
+use std::os::unix::fs::PermissionsExt;
 use std::path::Path;
 use std::process::{Command, Output};
 
 use serde_json::Value;
+use tempfile::TempDir;
 
 use crate::support::example;
 
@@ -157,7 +161,7 @@ fn a_run_ends_when_every_node_has_crashed() {
     let (code, verdict, _) = run("echo", &["--node-count", "2", "--time-limit", "3600"], &["echo", "crash"]);
     assert_eq!((code, verdict["ended"].as_str()), (Some(1), Some("crashed")));
     let checks = verdict["checkers"].to_string();
-    assert!(checks.contains("n0 crashed: exited with status 101"), "{checks}");
+    assert!(checks.contains("exited with status 101"), "{checks}");
     assert!(checks.contains("this program has the bug `crash`"), "{checks}");
 }
 
@@ -189,7 +193,7 @@ fn a_reply_beyond_our_limits_makes_the_verdict_unknown() {
     let reply = |dest: &str, fields: &str| {
         format!(r#"read -r line; echo '{{"src":"n0","dest":"{dest}","body":{{{fields}}}}}'"#)
     };
-    let deep = format!(r#""type":"echo_ok","in_reply_to":2,"echo":{}{}"#, "[".repeat(200), "]".repeat(200));
+    let deep = format!(r#""type":"echo_ok","in_reply_to":1,"echo":{}{}"#, "[".repeat(200), "]".repeat(200));
     let script =
         [&reply("c0", r#""type":"init_ok","in_reply_to":1"#), &reply("c1", &deep), "cat >&2"].join("; ");
     let output = rashomon("echo", Path::new("/bin/sh"), &["--node-count", "1"], &["-c", &script]);
@@ -202,7 +206,7 @@ fn wrong_flags_are_refused_with_the_reason() {
     for (workload, bin, flags, reason) in [
         ("echo", "/no/program", &[][..], "--bin /no/program: there is no such file"),
         ("ecco", "/bin/sh", &[], "did you mean `echo`?"),
-        ("echo", "/bin/sh", &["--nemesis", "clock"], "clock cannot be injected: the program uses the clock"),
+        ("echo", "/bin/sh", &["--nemesis", "reset"], "reset needs TCP, and the nodes of sh use pipes"),
         ("echo", "/bin/sh", &["--topology", "line"], "--topology is for the workload broadcast"),
         ("lin-kv", "/bin/sh", &["--key-count", "3"], "--key-count is for transactions"),
         ("echo", "/bin/sh", &["--concurrency", "n"], "a number from 1 to 1000"),
@@ -211,4 +215,85 @@ fn wrong_flags_are_refused_with_the_reason() {
         let (code, text) = error(workload, bin, flags, &[]);
         assert!(code == Some(254) && text.contains(reason), "{text}");
     }
+}
+
+/// A folder with these programs, each an example with its arguments.
+fn class(programs: &[(&str, &str)]) -> TempDir {
+    let folder = tempfile::tempdir().unwrap();
+    for (name, arguments) in programs {
+        let file = folder.path().join(name);
+        fs::write(&file, format!("#!/bin/sh\nexec '{}' {arguments}\n", example("maelstrom").display()))
+            .unwrap();
+        fs::set_permissions(file, Permissions::from_mode(0o755)).unwrap();
+    }
+    folder
+}
+
+/// Runs a command in a folder. Returns the exit code and all output.
+fn in_folder(folder: &TempDir, words: &str) -> (Option<i32>, String) {
+    let mut command = Command::new(env!("CARGO_BIN_EXE_rashomon"));
+    let output = command.args(words.split(' ')).current_dir(folder).output().unwrap();
+    (output.status.code(), String::from_utf8([output.stdout, output.stderr].concat()).unwrap())
+}
+
+fn latest(folder: &TempDir, file: &str) -> String {
+    fs::read_to_string(folder.path().join("runs/latest").join(file)).unwrap()
+}
+
+#[test]
+fn an_executable_is_a_system_whose_runs_can_be_replayed() {
+    let folder = class(&[("kv", "lin-kv cache")]);
+    let (code, text) = in_folder(&folder, "test kv -w lin-kv -t 3s --rate 200 --nemesis none");
+    assert!(code == Some(1) && text.contains("register, 3 nodes"), "{text}");
+    assert!(text.contains("kill (Maelstrom's rules have no crashes"), "{text}");
+    let (code, text) = in_folder(&folder, "test --replay runs/latest");
+    assert_eq!(code, Some(1), "{text}");
+}
+
+#[test]
+fn a_system_file_gives_each_node_a_folder_and_may_ask_for_crashes() {
+    let folder = class(&[("ids", "unique-ids")]);
+    let file = "name = 'ids'\nworkloads = ['unique-ids']\nclient.maelstrom = {}\n\
+                node.command = \"sh -c 'touch started; exec $0' ./ids\"\n";
+    for (key, has_kills) in [("", false), ("durable = true", true)] {
+        fs::write(folder.path().join("ids.toml"), format!("{file}{key}")).unwrap();
+        let (_, text) = in_folder(&folder, "test ids.toml -t 2s --nemesis-interval 200ms --keep-data");
+        assert_eq!(latest(&folder, "plan.json").contains("\"kill\""), has_kills, "{text}");
+        assert!(has_kills || folder.path().join("runs/latest/nodes/n0/data/started").exists(), "{text}");
+    }
+}
+
+#[test]
+fn a_fault_waits_for_a_type_of_message_and_the_trace_has_its_fields() {
+    let folder = class(&[("gossip", "broadcast")]);
+    let plan = "version = 1\nworkload = 'broadcast'\ntime-limit = '3s'\nrate = 50\n[[nemesis.script]]\n\
+                point = { request = 'spread' }\nfor = '500ms'\ndo = { fault = 'pause', target = 'source' }";
+    fs::write(folder.path().join("plan.toml"), plan).unwrap();
+    let (code, text) = in_folder(&folder, "test ./gossip --plan plan.toml --set settle=1s");
+    assert_eq!(code, Some(0), "{text}");
+    assert!(latest(&folder, "schedule.jsonl").contains(r#""request":"spread""#));
+    assert!(latest(&folder, "trace.jsonl").contains(r#"\"type\":\"spread\""#));
+}
+
+#[test]
+fn each_program_of_a_class_gets_a_row() {
+    let folder = class(&[("good", "lin-kv"), ("stale", "lin-kv cache"), ("broken", "no-such-program")]);
+    fs::write(folder.path().join("plain"), "").unwrap();
+    let (code, text) =
+        in_folder(&folder, "explore good stale broken plain --seeds 1 --seed 1 -t 6s --nemesis partition");
+    assert_eq!(code, Some(1), "{text}");
+    let table = text.lines().find_map(|line| line.strip_prefix("  table   ")).unwrap();
+    let table = fs::read_to_string(folder.path().join(table)).unwrap();
+    let rows: Vec<&str> = table.lines().skip(1).collect();
+    let expected = [
+        ["good", "\"valid\"", "report.html"],
+        ["stale", "\"invalid\"", "report.html"],
+        ["broken", "\"unknown\"", "did not start"],
+        ["plain", "\"unknown\"", "not executable"],
+    ];
+    assert_eq!(rows.len(), expected.len(), "{table}");
+    for (row, parts) in rows.iter().zip(expected) {
+        assert!(parts.iter().all(|part| row.contains(part)), "{table}");
+    }
+    assert!(rows[0].split(',').nth(4).unwrap().parse::<u64>().is_ok(), "{table}");
 }

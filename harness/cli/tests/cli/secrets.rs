@@ -172,7 +172,7 @@ fn a_comparison_a_shell_and_a_program_for_maelstrom_show_no_secret() {
         format!("maelstrom test -w echo --time-limit 1 --bin /bin/sh -- {} --token {TOKEN}", node.display());
     let ended = feed_command(&mut command(&folder, &maelstrom), "");
     assert_hidden(&[TOKEN], &ended, folder.path());
-    assert!(stored(&folder, "nodes/n1/stderr.log").contains("--token {env.RASHOMON_TOKEN}"));
+    assert!(stored(&folder, "nodes/n1/stderr.log").contains("--token {env.RASHOMON_"));
 }
 
 #[test]

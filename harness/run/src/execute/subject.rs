@@ -49,11 +49,13 @@ impl Subject {
                 .and_then(Result::ok)
                 .expect("the input of a plan fits its workload");
         }
-        if plan.system.speaks_maelstrom() {
-            clients.use_types_of_maelstrom();
-        }
         if plan.system.kind.is_program() {
             clients.test_storage();
+        }
+        if plan.system.speaks_maelstrom() {
+            // By Maelstrom's rules, only the final reads must show a write. So there is no backlog to follow.
+            clients.use_types_of_maelstrom();
+        } else if plan.system.kind.is_program() {
             clients.track_backlog();
         }
         // The `settle` time of a reference system is known to be long enough.

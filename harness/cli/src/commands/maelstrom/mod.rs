@@ -11,11 +11,11 @@ use rashomon_core::shell::quoted;
 use rashomon_plan::maelstrom::{self, Workload};
 use rashomon_plan::registry::unknown;
 use rashomon_results::CommandLine;
+use rashomon_user_text::secrets;
 
 use self::flags::MaelstromTestArguments;
 use super::test::{self, TestArguments};
 use crate::exit::{CommandError, Exit};
-use crate::input::words;
 
 pub(crate) fn test(arguments: &MaelstromTestArguments) -> Result<Exit, CommandError> {
     let command = translated(arguments).map_err(|error| CommandError::usage(&error))?;
@@ -106,11 +106,7 @@ fn executable(bin: &Path) -> Result<String, String> {
 
 /// The words after `--` as the value of the setting `arguments`. Their secrets become placeholders.
 fn program_arguments(given: &[String]) -> Option<String> {
-    let shown: Vec<String> = words::shown().collect();
-    let word = |(given, shown): (&String, &String)| {
-        let text = if given == shown { given.replace('{', "{{").replace('}', "}}") } else { shown.clone() };
-        quoted(&text).to_string()
-    };
-    let words: Vec<String> = given.iter().zip(&shown[shown.len() - given.len()..]).map(word).collect();
-    (!words.is_empty()).then(|| words.join(" "))
+    // In the command of a node, a single brace would begin a placeholder.
+    let words = given.iter().map(|word| quoted(&word.replace('{', "{{").replace('}', "}}")).to_string());
+    (!given.is_empty()).then(|| secrets::conceal_setting("arguments", &words.collect::<Vec<_>>().join(" ")))
 }
