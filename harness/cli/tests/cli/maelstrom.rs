@@ -267,7 +267,7 @@ fn a_system_file_gives_each_node_a_folder_and_may_ask_for_crashes() {
 fn a_fault_waits_for_a_type_of_message_and_the_trace_has_its_fields() {
     let folder = class(&[("gossip", "broadcast")]);
     let plan = "version = 1\nworkload = 'broadcast'\ntime-limit = '3s'\nrate = 50\n[[nemesis.script]]\n\
-                point = { request = 'spread' }\nfor = '500ms'\ndo = { fault = 'pause', target = 'source' }";
+                point = { request = 'spread' }\nfor = '500ms'\ndo = { fault = 'pause', target = 'one' }";
     fs::write(folder.path().join("plan.toml"), plan).unwrap();
     let (code, text) = in_folder(&folder, "test ./gossip --plan plan.toml --set settle=1s");
     assert_eq!(code, Some(0), "{text}");
