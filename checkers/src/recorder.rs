@@ -18,6 +18,11 @@ pub(crate) trait Recorder: Send {
     /// Reserves memory for this many operations, or for as many as fit into `bytes`.
     fn reserve(&mut self, _operations: usize, _bytes: usize) {}
 
+    /// See [`EventSink::reads_collections`].
+    fn reads_collections(&self) -> bool {
+        true
+    }
+
     /// Handles an event of the nemesis.
     fn fault(&mut self, _event: &Op) {}
 
@@ -132,10 +137,11 @@ impl StreamingChecker for RecorderStream<'_> {
     }
 
     fn read(&mut self, fill: &mut ReadBatches<'_>, budget: &Budget<'_>) -> Result<(), HistoryError> {
-        let mut buffer = DoubleBuffer::new(Events::default);
+        let reads_collections = self.recorder.reads_collections();
+        let mut buffer = DoubleBuffer::new(|| Events { ops: Vec::new(), length: 0, reads_collections });
         loop {
             let record = |batches: &mut [Events]| {
-                let mut events = batches.iter_mut().flat_map(|batch| &mut batch.events[..batch.length]);
+                let mut events = batches.iter_mut().flat_map(|batch| &mut batch.ops[..batch.length]);
                 events.try_for_each(|(line, op)| {
                     self.take(op).map_err(|reason| HistoryError::at(*line, reason))
                 })
@@ -172,19 +178,24 @@ impl StreamingChecker for RecorderStream<'_> {
 }
 
 /// A batch of events with their lines in the file.
-#[derive(Debug, Default)]
+#[derive(Debug)]
 struct Events {
     /// The events of the batch, followed by ops that are no longer needed. Their memory is reused.
-    events: Vec<(usize, Op)>,
+    ops: Vec<(usize, Op)>,
     length: usize,
+    reads_collections: bool,
 }
 
 impl EventSink for Events {
+    fn reads_collections(&self) -> bool {
+        self.reads_collections
+    }
+
     fn push(&mut self, line: usize, op: &mut Op) {
-        if self.length == self.events.len() {
-            self.events.push((line, Op::blank()));
+        if self.length == self.ops.len() {
+            self.ops.push((line, Op::blank()));
         }
-        let event = &mut self.events[self.length];
+        let event = &mut self.ops[self.length];
         event.0 = line;
         std::mem::swap(&mut event.1, op);
         self.length += 1;

@@ -57,6 +57,10 @@ impl Recorder for Counts {
         Stats.name()
     }
 
+    fn reads_collections(&self) -> bool {
+        false
+    }
+
     fn record(&mut self, _number: usize, pair: &Pair<'_>) -> Result<(), String> {
         self.add(pair);
         Ok(())
@@ -216,6 +220,10 @@ impl Recorder for Gaps {
         Availability.name()
     }
 
+    fn reads_collections(&self) -> bool {
+        false
+    }
+
     fn invoke(&mut self, invoke: &Op) -> usize {
         self.add(invoke.time, Kind::Invoke);
         0
@@ -272,7 +280,10 @@ impl Gaps {
         };
         // Successes count where they ended, other operations where they began.
         let (mut ok, mut not_ok) = ([0_u64; BINS], [0_u64; BINS]);
-        archive.for_each(&mut |pair| match pair.completion.filter(|op| op.kind == Kind::Ok) {
+        archive.for_each_without_collections(&mut |pair| match pair
+            .completion
+            .filter(|op| op.kind == Kind::Ok)
+        {
             Some(op) => ok[bin(op.time)] += 1,
             None => not_ok[bin(pair.invoke.time)] += 1,
         })?;

@@ -18,7 +18,12 @@ pub trait Archive {
 
     /// Visits all operations of clients, in any order.
     fn for_each(&self, visit: &mut dyn FnMut(&Pair<'_>)) -> Result<(), HistoryError> {
-        self.for_each_in(&EventRanges { list: vec![(0, u64::MAX)] }, visit)
+        self.for_each_in(&EventRanges::all(), visit)
+    }
+
+    /// Like [`for_each`](Archive::for_each), but faster, since a list or an object in a value may be missing.
+    fn for_each_without_collections(&self, visit: &mut dyn FnMut(&Pair<'_>)) -> Result<(), HistoryError> {
+        self.for_each(visit)
     }
 }
 
@@ -47,6 +52,11 @@ pub struct EventRanges {
 }
 
 impl EventRanges {
+    /// All events.
+    pub(crate) fn all() -> EventRanges {
+        EventRanges { list: vec![(0, u64::MAX)] }
+    }
+
     /// For each of the events, a range from `margin` events before it to `margin` events after it.
     pub fn around(events: impl IntoIterator<Item = u64>, margin: u64) -> EventRanges {
         let range = |event: u64| (event.saturating_sub(margin), event.saturating_add(margin));

@@ -19,7 +19,27 @@ pub enum Notation {
 /// missing one is meaningless in `op`. Returns `None` if the spelling is unusual, and `op` may then be partly
 /// overwritten.
 pub fn op(text: &[u8], notation: Notation, op: &mut Op) -> Option<(bool, bool)> {
-    let event = event(text, notation, |scanner, _| scanner.value(&mut op.value, 0))?;
+    parse_op(text, notation, op, |scanner, value| scanner.value(value, 0))
+}
+
+/// Like [`op`], but a value that is a list or an object of JSON is only validated, and becomes `null`.
+pub(crate) fn op_without_collections(text: &[u8], notation: Notation, op: &mut Op) -> Option<(bool, bool)> {
+    parse_op(text, notation, op, |scanner, value| match (notation, scanner.peek()?) {
+        (Notation::Json, b'[' | b'{') => {
+            *value = Value::Null;
+            scanner.skip_json(0)
+        }
+        _ => scanner.value(value, 0),
+    })
+}
+
+fn parse_op(
+    text: &[u8],
+    notation: Notation,
+    op: &mut Op,
+    parse_value: impl Fn(&mut Scanner<'_>, &mut Value) -> Option<()>,
+) -> Option<(bool, bool)> {
+    let event = event(text, notation, |scanner, _| parse_value(scanner, &mut op.value))?;
     let OpHeader { index, time, kind, process, f } = event.header;
     (op.kind, op.process) = (kind?, Process::Client(process?));
     (op.index, op.time) = (index.unwrap_or(0), Time(time.unwrap_or(0)));
@@ -408,6 +428,28 @@ impl<'t> Scanner<'t> {
         Some(())
     }
 
+    /// Skips a value of JSON that consists of nulls, booleans, integers, strings, lists and objects.
+    fn skip_json(&mut self, depth: usize) -> Option<()> {
+        match self.peek()? {
+            b'n' => self.null(),
+            b'0'..=b'9' | b'-' => self.integer().map(drop),
+            b'"' => self.quoted().map(drop),
+            b't' | b'f' => self.boolean().map(drop),
+            opening @ (b'[' | b'{') if depth < MAX_DEPTH => {
+                self.byte(opening)?;
+                let (closing, mut first) = (if opening == b'[' { b']' } else { b'}' }, true);
+                while !self.close(closing, std::mem::take(&mut first))? {
+                    if opening == b'{' {
+                        self.field_name()?.is_ascii().then_some(())?;
+                    }
+                    self.skip_json(depth + 1)?;
+                }
+                Some(())
+            }
+            _ => None,
+        }
+    }
+
     fn boolean(&mut self) -> Option<bool> {
         let boolean = self.text[self.at..].starts_with(b"true");
         let word: &[u8] = if boolean { b"true" } else { b"false" };
@@ -422,7 +464,7 @@ mod tests {
     use proptest::prelude::*;
     use rashomon_core::{Kind, Op, Process, Value};
 
-    use super::{Notation, Scanner, op};
+    use super::{Notation, Scanner, op, op_without_collections};
 
     fn blank() -> Op {
         Op::new(Process::Nemesis, Kind::Fail, "before", Value::from("before"))
@@ -463,6 +505,24 @@ mod tests {
             assert!(FULL.contains(from));
             let line = FULL.replacen(from, to, 1);
             assert_eq!(op(line.as_bytes(), Notation::Json, &mut blank()), None, "{line}");
+        }
+    }
+
+    #[test]
+    fn a_collection_is_skipped_only_if_it_is_valid_and_exact() {
+        let read = |value: &str| {
+            let line = format!(r#"{{"type":"ok","process":0,"f":"get","value":{value},"node":"n1"}}"#);
+            let mut read = blank();
+            op_without_collections(line.as_bytes(), Notation::Json, &mut read)?;
+            assert_eq!(read.node.as_deref(), Some("n1"));
+            Some(read.value)
+        };
+        for value in ["{}", "[]", r#"{"a": [1, -2, "}"], "b":{"c":null,"d":true}}"#] {
+            assert_eq!(read(value), Some(Value::Null), "{value}");
+        }
+        assert_eq!(read("false"), Some(Value::Bool(false)));
+        for value in [r#"{"a":1,}"#, r#"{"a"}"#, "{1:2}", "[1 2]", "[1}", "[0.1]", "[99999999999999999999]"] {
+            assert_eq!(read(value), None, "{value}");
         }
     }
 

@@ -14,6 +14,12 @@ pub trait EventSink {
     /// a copy. Indices are dense from 0.
     fn push(&mut self, line: usize, op: &mut Op);
 
+    /// Whether it reads values that are lists or objects. If not, it may get `null` in their place, which
+    /// saves most of the time of parsing.
+    fn reads_collections(&self) -> bool {
+        true
+    }
+
     /// Offers the next event as text, for a sink that can parse it faster itself. Returns `None` if the
     /// caller must use [`push`](EventSink::push) instead. If `index` is `None`, the text must contain the
     /// event's index.

@@ -22,10 +22,25 @@ pub struct FileArchive<'s> {
 }
 
 impl Archive for FileArchive<'_> {
-    /// Skips the parts of the file that are far from the ranges.
     fn for_each_in(
         &self,
         ranges: &EventRanges,
+        visit: &mut dyn FnMut(&Pair<'_>),
+    ) -> Result<(), HistoryError> {
+        self.read(ranges, true, visit)
+    }
+
+    fn for_each_without_collections(&self, visit: &mut dyn FnMut(&Pair<'_>)) -> Result<(), HistoryError> {
+        self.read(&EventRanges::all(), false, visit)
+    }
+}
+
+impl FileArchive<'_> {
+    /// Skips the parts of the file that are far from the ranges.
+    fn read(
+        &self,
+        ranges: &EventRanges,
+        reads_collections: bool,
         visit: &mut dyn FnMut(&Pair<'_>),
     ) -> Result<(), HistoryError> {
         let (mut open, mut next, mut text) = (FxHashMap::default(), Position::default(), Vec::new());
@@ -45,7 +60,8 @@ impl Archive for FileArchive<'_> {
                 && let Some(block) = reader.read(std::mem::take(&mut text))?
             {
                 let mut parser = LineParser::new(self.format, next);
-                let mut pairing = Pairing { open, ranges, pending: &self.pending, visit: &mut *visit };
+                let mut pairing =
+                    Pairing { open, ranges, pending: &self.pending, reads_collections, visit: &mut *visit };
                 let result = parser.parse(&block.text, &mut pairing);
                 (open, next, text) = (pairing.open, parser.position, block.text);
                 // Ignore a parse error after the last event that is needed.
@@ -72,10 +88,15 @@ struct Pairing<'v> {
     ranges: &'v EventRanges,
     /// Invocations that are known to have no completion.
     pending: &'v [u64],
+    reads_collections: bool,
     visit: &'v mut dyn FnMut(&Pair<'_>),
 }
 
 impl EventSink for Pairing<'_> {
+    fn reads_collections(&self) -> bool {
+        self.reads_collections
+    }
+
     fn push(&mut self, _line: usize, op: &mut Op) {
         let Process::Client(process) = op.process else { return };
         if op.kind != Kind::Invoke {

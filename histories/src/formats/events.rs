@@ -115,7 +115,8 @@ impl LineParser {
             }
             (Some(event.kind), event.time.map(Time))
         } else {
-            let (index, has_time) = match scan::op(text, notation, &mut self.op) {
+            let parse = if sink.reads_collections() { scan::op } else { scan::op_without_collections };
+            let (index, has_time) = match parse(text, notation, &mut self.op) {
                 Some((has_index, has_time)) if !is_ours || (has_index && has_time) => {
                     if !has_time {
                         self.op.time = Time(next_index);
