@@ -47,7 +47,13 @@ fn a_checker_that_runs_out_of_memory_while_it_reads_names_itself() {
 fn an_item_costs_about_this_many_bytes() {
     let all: Vec<u64> = (0..ITEMS).collect();
     let late: Vec<Entry> = (0..ITEMS).map(Entry::Late).collect();
+    let get = |zxid| {
+        let node = json!({"value": 1, "version": 0, "modified": 1, "owner": null});
+        let (request, reply) = (json!({"path": "/a"}), json!({"zxid": zxid, "events": [], "node": node}));
+        format!("0 invoke get {request}\n0 ok get {reply}\n")
+    };
     for (checker, item, bytes, history) in [
+        ("znodes", "repeated read", 92, history(&each(get))),
         ("stats", "latency", 16, history(&"0 invoke read\n0 ok read\n".repeat(100))),
         ("set", "element of a read", 4, history(&format!("0 invoke read\n0 ok read {}", json!(all)))),
         ("stream", "record", 235, history(&each(|id| emit(id, 0, "ok")))),

@@ -47,7 +47,7 @@ struct Success<'c> {
 
 impl<'c> Success<'c> {
     fn f(self) -> &'c str {
-        self.call.f
+        self.call.f()
     }
 
     /// The name of the node that the operation creates or addresses.
@@ -60,7 +60,7 @@ impl<'c> Success<'c> {
         match self.f() {
             "children" => self.answer.children.iter().flatten().map(String::as_str).collect(),
             "create" | "set" | "delete" => vec![self.name()],
-            "get" if self.answer.node.is_some() => vec![self.name()],
+            "get" if self.answer.node().is_some() => vec![self.name()],
             _ => Vec::new(),
         }
     }
@@ -118,7 +118,7 @@ impl<'c> Candidates<'c> {
     fn excludes(&self, op: Success<'_>, name: &str) -> bool {
         match op.f() {
             "children" => op.answer.children.as_ref().is_some_and(|names| !names.contains(name)),
-            "get" => op.name() == name && op.answer.node.is_none(),
+            "get" => op.name() == name && op.answer.node().is_none(),
             "delete" => op.name() == name,
             "connect" => op.answer.closed != Some(false) && self.is_owner(op.call.asked.former, name),
             _ => false,
@@ -157,7 +157,7 @@ impl<'c> Candidates<'c> {
     /// Checks that each candidate comes from a create of its own.
     fn check_origins(&self, calls: &[Call], findings: &mut Findings) {
         let is_indeterminate = |call: &&Call| call.answer.is_none() && call.op.outcome != Kind::Fail;
-        let mut unused = calls.iter().filter(|call| call.f == "create").filter(is_indeterminate).peekable();
+        let mut unused = calls.iter().filter(|call| call.f() == "create").filter(is_indeterminate).peekable();
         let mut seen: Vec<_> = self.first.iter().collect();
         seen.order_by(|(_, op)| op.call.op.completed());
         for (name, op) in seen {
@@ -179,7 +179,7 @@ impl<'c> Candidates<'c> {
     /// Checks that a candidate which no client deletes lasts as long as its session can write.
     fn check_lifetimes(&self, calls: &[Call], findings: &mut Findings) {
         let mut first_deletes = BTreeMap::new();
-        for call in calls.iter().filter(|call| call.f == "delete" && call.op.outcome != Kind::Fail) {
+        for call in calls.iter().filter(|call| call.f() == "delete" && call.op.outcome != Kind::Fail) {
             first_deletes.entry(name(&call.asked.path)).or_insert(call.index());
         }
         let last_writes: BTreeMap<_, _> = self.writes.values().map(|op| (op.call.session(), *op)).collect();
@@ -244,11 +244,11 @@ impl<'c> Candidates<'c> {
 /// Checks that the version of a candidate counts only the sets that may have happened.
 fn check_versions(calls: &[Call], answers: &[Success<'_>], findings: &mut Findings) {
     let mut sets: BTreeMap<&str, Vec<&Call>> = BTreeMap::new();
-    for set in calls.iter().filter(|call| call.f == "set") {
+    for set in calls.iter().filter(|call| call.f() == "set") {
         sets.entry(name(&set.asked.path)).or_default().push(set);
     }
     for op in answers.iter().filter(|op| matches!(op.f(), "set" | "get")) {
-        let Some(version) = op.answer.version.or(op.answer.node.map(|node| node.version)) else { continue };
+        let Some(version) = op.answer.version.or(op.answer.node().map(|node| node.version)) else { continue };
         let begun = sets.get(op.name()).into_iter().flatten();
         let (failed, possible): (Vec<&Call>, Vec<_>) = begun
             .take_while(|set| set.index() < op.call.op.completed())
@@ -270,8 +270,8 @@ fn check_versions(calls: &[Call], answers: &[Success<'_>], findings: &mut Findin
 /// Returns an error unless all operations concern the sequential children of one parent.
 fn check_paths(calls: &[Call]) -> Result<(), String> {
     let mut common = None;
-    for Call { op, f, asked, answer } in calls {
-        let parent = match *f {
+    for call @ Call { op, asked, answer } in calls {
+        let parent = match call.f() {
             "connect" | "sync" => continue,
             "create"
                 if asked.mode != "sequential"

@@ -115,17 +115,18 @@ impl<'c> Facts<'c> {
     fn expiry(&self, read: &'c Call, to: u64) -> Option<(u64, &'c Call)> {
         let (answer, path) =
             (read.answer.as_ref().filter(|answer| answer.zxid < to)?, read.asked.path.as_str());
-        let ended = self.ended.get(&answer.node?.owner?).filter(|(end, _)| answer.zxid < *end && *end <= to);
+        let ended =
+            self.ended.get(&answer.node()?.owner?).filter(|(end, _)| answer.zxid < *end && *end <= to);
         let absent = self.absences.range((path, answer.zxid + 1)..=(path, to)).next();
         ended.copied().or(absent.map(|((_, zxid), call)| (*zxid, *call)))
     }
 
     /// Whether the last known node may have ended with its session, up to this zxid.
     fn may_have_expired(&self, path: &str, zxid: u64) -> bool {
-        let owner = |state: &State<'_>| match state.call.f {
+        let owner = |state: &State<'_>| match state.call.f() {
             // A `set` does not change the owner.
             "set" => None,
-            "get" => Some(state.call.answer.as_ref().and_then(|answer| answer.node?.owner)),
+            "get" => Some(state.call.answer.as_ref().and_then(|answer| answer.node()?.owner)),
             _ => Some(state.call.owner()),
         };
         let states = self.paths.get(path).into_iter().flat_map(|states| states.range(..=zxid).rev());
@@ -137,7 +138,7 @@ impl<'c> Facts<'c> {
     pub(super) fn check_read(&mut self, call: &'c Call, findings: &mut Findings) {
         let (Some(answer), path) = (&call.answer, call.asked.path.as_str()) else { return };
         let op = call.index();
-        let Some(node) = answer.node else {
+        let Some(node) = answer.node() else {
             self.absences.entry((path, answer.zxid)).or_insert(call);
             return;
         };
@@ -173,19 +174,18 @@ impl<'c> Facts<'c> {
 
     /// Checks that a changed node has the `created` and the owner of the last create before it.
     pub(super) fn check_origin(&self, call: &Call, findings: &mut Findings) {
-        let (Some(Answer { node: Some(node), .. }), path) = (&call.answer, call.asked.path.as_str()) else {
-            return;
-        };
+        let Some(node) = call.answer.as_ref().and_then(Answer::node) else { return };
+        let path = call.asked.path.as_str();
         let states = self.paths.get(path).into_iter().flat_map(|states| states.range(..=node.modified).rev());
-        let origin = states.into_iter().find_map(|(zxid, state)| match state.call.f {
+        let origin = states.into_iter().find_map(|(zxid, state)| match state.call.f() {
             "create" => Some((*zxid, state.call)),
             "get" if state.node.is_some_and(|(_, version)| version == 0) => Some((*zxid, state.call)),
             _ => None,
         });
         let Some((created, origin)) = origin else { return };
-        let owner = match &origin.answer {
-            Some(Answer { node: Some(first), .. }) => first.owner,
-            _ => origin.owner(),
+        let owner = match origin.answer.as_ref().and_then(Answer::node) {
+            Some(first) => first.owner,
+            None => origin.owner(),
         };
         let is_same = (node.created.unwrap_or(created), node.owner) == (created, owner);
         // An indeterminate create may have replaced the node.
@@ -205,7 +205,7 @@ impl<'c> Facts<'c> {
     pub(super) fn check_state(&self, call: &Call, findings: &mut Findings) {
         let (Some(answer), path) = (&call.answer, call.asked.path.as_str()) else { return };
         let Some((changed, last)) = self.before(path, answer.zxid) else { return };
-        let is_explained = match answer.node {
+        let is_explained = match answer.node() {
             Some(node) => node.modified >= changed,
             None => {
                 last.node.is_none()
@@ -236,7 +236,7 @@ impl<'c> Facts<'c> {
         let next = |version: u64| Some(version.saturating_add(1));
         let is_expected =
             expected.is_none_or(|version| answer.version.is_none() || answer.version == next(version));
-        let is_possible = match call.f {
+        let is_possible = match call.f() {
             "create" => version.is_none() || self.may_have_expired(path, before),
             "set" => version.is_some_and(|version| answer.version == next(version)),
             _ => version.is_some_and(|version| expected.is_none_or(|expected| expected == version)),
@@ -254,7 +254,7 @@ impl<'c> Facts<'c> {
             findings.cite("impossible-write", before.into_iter().chain([call.op]), || {
                 let version =
                     version.map_or_else(|| "no node".to_owned(), |version| format!("version {version}"));
-                let f = &call.f;
+                let f = call.f();
                 format!(
                     "the {f} of op {} succeeded at {}, where {path} had {version}",
                     call.index(),
@@ -266,7 +266,7 @@ impl<'c> Facts<'c> {
 
     /// Checks that a session begins once, and that none of its requests succeeds in a state after its end.
     pub(super) fn check_session(&self, session: u64, calls: &[&Call], findings: &mut Findings) {
-        if let Some(again) = calls[1..].iter().find(|call| call.f == "connect") {
+        if let Some(again) = calls[1..].iter().find(|call| call.f() == "connect") {
             findings.cite("repeated-name", [calls[0].op, again.op], || {
                 format!(
                     "op {} began the session {session}, which op {} had already",
@@ -301,7 +301,7 @@ impl<'c> Facts<'c> {
                 events += 1;
                 let watch = watches.remove(path.as_str());
                 let is_explained = watch.is_some_and(|(since, watch)| {
-                    let had_node = watch.answer.as_ref().is_some_and(|answer| answer.node.is_some());
+                    let had_node = watch.answer.as_ref().is_some_and(|answer| answer.node().is_some());
                     self.change(path, since, answer.zxid).is_some()
                         || self.is_indeterminate(path, since, call)
                         || had_node && self.may_have_expired(path, answer.zxid)

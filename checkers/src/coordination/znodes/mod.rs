@@ -2,6 +2,7 @@
 
 mod call;
 mod facts;
+mod pool;
 
 mod election;
 
@@ -16,7 +17,7 @@ use crate::recorder::{self, Recorder, RecorderStream};
 use crate::sort::OrderBy;
 use crate::undecided::Undecided;
 use crate::{Budget, Checker, StreamingChecker};
-use call::Call;
+use call::{Call, Pools};
 pub use election::Election;
 use facts::Facts;
 
@@ -64,7 +65,7 @@ struct Calls {
     operations: &'static [&'static str],
     check: Check,
     list: Vec<Call>,
-    bytes: usize,
+    pools: Pools,
 }
 
 impl Calls {
@@ -73,7 +74,7 @@ impl Calls {
         operations: &'static [&'static str],
         check: Check,
     ) -> Box<dyn Recorder> {
-        Box::new(Calls { checker, operations, check, list: Vec::new(), bytes: 0 })
+        Box::new(Calls { checker, operations, check, list: Vec::new(), pools: Pools::default() })
     }
 }
 
@@ -83,14 +84,12 @@ impl Recorder for Calls {
     }
 
     fn record(&mut self, _number: usize, pair: &Pair<'_>) -> Result<(), String> {
-        let call = Call::new(pair, self.operations)?;
-        self.bytes += call.bytes();
-        self.list.push(call);
+        self.list.push(Call::new(pair, self.operations, &mut self.pools)?);
         Ok(())
     }
 
     fn bytes(&self) -> usize {
-        self.bytes
+        size_of_val(self.list.as_slice()) + self.pools.bytes()
     }
 
     fn check(mut self: Box<Self>, archive: &dyn Archive, budget: &Budget<'_>) -> Result<Verdict, Undecided> {
@@ -101,7 +100,7 @@ impl Recorder for Calls {
 
 /// Checks that the writes with these names have different zxids, which follow real time.
 fn check_order(calls: &[Call], names: &[&str], findings: &mut Findings) {
-    let writes = calls.iter().filter(|call| names.contains(&call.f));
+    let writes = calls.iter().filter(|call| names.contains(&call.f()));
     let mut writes: Vec<(u64, &Call)> =
         writes.filter_map(|call| Some((call.answer.as_ref()?.zxid, call))).collect();
     let mut report = |(one, before): (u64, &Call), (two, after): (u64, &Call)| {
@@ -162,7 +161,7 @@ fn check_views(calls: &[&Call], findings: &mut Findings) {
 fn check_successes(calls: &[Call]) -> Result<(), String> {
     let mut has_succeeded: BTreeMap<&str, bool> = BTreeMap::new();
     for call in calls.iter().filter(|call| call.asked.client.is_some() && !call.is_write()) {
-        *has_succeeded.entry(call.f).or_default() |= call.answer.is_some();
+        *has_succeeded.entry(call.f()).or_default() |= call.answer.is_some();
     }
     let never = has_succeeded.iter().find(|(_, has_succeeded)| !**has_succeeded);
     never.map_or(Ok(()), |(f, _)| Err(format!("`{f}` never succeeded in a session")))
@@ -186,7 +185,7 @@ fn check(calls: &[Call], archive: &dyn Archive, budget: &Budget<'_>) -> Result<V
     let mut findings = Findings::within(budget);
     check_order(calls, &["connect", "create", "set", "delete"], &mut findings);
     let mut facts = Facts::new(calls);
-    let reads: Vec<&Call> = calls.iter().filter(|call| call.f == "get").collect();
+    let reads: Vec<&Call> = calls.iter().filter(|call| call.f() == "get").collect();
     for read in &reads {
         facts.check_read(read, &mut findings);
     }
