@@ -35,7 +35,7 @@ pub(super) struct Call {
     is_idempotent: bool,
     /// The balancer that has answered, or else the first one that was tried.
     pub(super) balancer: Option<u32>,
-    pub(super) steps: Vec<Step>,
+    pub(super) steps: Box<[Step]>,
 }
 
 impl Call {

@@ -40,16 +40,45 @@ pub(super) struct Place {
 
 #[derive(Debug, Default)]
 struct Ledger {
-    /// The entries by position, each with the first completed read that showed it.
-    entries: BTreeMap<u64, (Entry, Span)>,
+    /// The entries before the first position that no read has shown, each with the first completed read that
+    /// showed it.
+    prefix: Vec<(Entry, Span)>,
+    /// The same for the entries after that gap, by position.
+    later: BTreeMap<u64, (Entry, Span)>,
     /// Maps a length to the latest read that found the ledger exactly that long. `finish` changes this to the
     /// latest read that found it at most that long.
     ends: BTreeMap<u64, Span>,
-    /// The first position that no read has shown, after `finish`.
-    known: u64,
 }
 
 impl Ledger {
+    /// The first position that no read has shown.
+    fn known(&self) -> u64 {
+        self.prefix.len() as u64
+    }
+
+    fn get(&self, position: u64) -> Option<(Entry, Span)> {
+        let in_prefix = usize::try_from(position).ok().and_then(|position| self.prefix.get(position));
+        in_prefix.or_else(|| self.later.get(&position)).copied()
+    }
+
+    /// Records an entry that a read shows. Returns false if an earlier read has shown another one there.
+    fn add(&mut self, position: u64, entry: Entry, read: Span) -> bool {
+        if let Some((earlier, _)) = self.get(position) {
+            return earlier == entry;
+        }
+        self.later.insert(position, (entry, read));
+        while let Some(next) = self.later.remove(&self.known()) {
+            self.prefix.push(next);
+        }
+        true
+    }
+
+    /// The entries with their positions, in order.
+    fn entries(&self) -> impl Iterator<Item = (u64, Entry)> {
+        let later = self.later.iter().map(|(position, shown)| (*position, shown));
+        (0..).zip(&self.prefix).chain(later).map(|(position, (entry, _))| (position, *entry))
+    }
+
     /// The last read to begin that found no entry at this position.
     fn last_without(&self, position: u64) -> Option<Span> {
         self.ends.range(..=position).next_back().map(|(_, read)| *read)
@@ -77,24 +106,23 @@ impl Ledgers {
         let Some(page) = returned(pair) else { return Ok(()) };
         let page = page["entries"].as_array().ok_or(EXPECTED)?;
         let end = from.checked_add(page.len() as u64).ok_or("`from` is too large")?;
-        let Ledger { entries, ends, .. } = self.by_backend.entry(backend).or_default();
+        let ledger = self.by_backend.entry(backend).or_default();
         for (value, position) in page.iter().zip(from..end) {
             let entry = Entry::parse(value).ok_or(EXPECTED)?;
-            if entries.entry(position).or_insert((entry, read)).0 != entry {
+            if !ledger.add(position, entry, read) {
                 self.conflicts.push((Place { backend, position }, read));
                 return Ok(());
             }
         }
         if page.len() < PAGE {
-            keep_later(ends.entry(end).or_insert(read), read);
+            keep_later(ledger.ends.entry(end).or_insert(read), read);
         }
         Ok(())
     }
 
     /// Prepares for [`lacks`](Ledgers::lacks), after the last read.
     pub(super) fn finish(&mut self) {
-        for Ledger { entries, ends, known } in self.by_backend.values_mut() {
-            *known = entries.keys().zip(0..).take_while(|(position, next)| *position == next).count() as u64;
+        for Ledger { ends, .. } in self.by_backend.values_mut() {
             let mut last = None;
             for read in ends.values_mut() {
                 keep_later(read, last.unwrap_or(*read));
@@ -105,19 +133,26 @@ impl Ledgers {
 
     /// The entries of all ledgers, sorted by backend and position.
     pub(super) fn entries(&self) -> impl Iterator<Item = (Place, Entry)> {
-        self.by_backend.iter().flat_map(|(&backend, ledger)| {
-            ledger.entries.iter().map(move |(&position, (entry, _))| (Place { backend, position }, *entry))
+        self.by_ledger().flatten()
+    }
+
+    /// The entries of each ledger, in order.
+    pub(super) fn by_ledger(&self) -> impl Iterator<Item = impl Iterator<Item = (Place, Entry)>> {
+        self.by_backend.iter().map(|(&backend, ledger)| {
+            ledger.entries().map(move |(position, entry)| (Place { backend, position }, entry))
         })
     }
 
     /// An entry, and the first read that showed it.
     pub(super) fn at(&self, place: Place) -> (Entry, Span) {
-        self.by_backend[&place.backend].entries[&place.position]
+        self.by_backend[&place.backend]
+            .get(place.position)
+            .expect("a place belongs to an entry that was read")
     }
 
     /// Whether reads have shown all entries before this one.
     pub(super) fn is_read_up_to(&self, place: Place) -> bool {
-        place.position < self.by_backend[&place.backend].known
+        place.position < self.by_backend[&place.backend].known()
     }
 
     /// The latest read which proves that `backend` did not yet have a certain entry. `place` is where that
@@ -127,7 +162,7 @@ impl Ledgers {
         let position =
             place.filter(|place| place.backend == backend).map_or(u64::MAX, |place| place.position);
         // The entry may be at a position that no read has shown.
-        ledger.last_without(position.min(ledger.known))
+        ledger.last_without(position.min(ledger.known()))
     }
 
     /// Like `last_without`, but only if the read began after the operation `after` ended.
@@ -136,9 +171,10 @@ impl Ledgers {
     }
 
     pub(super) fn bytes(&self) -> usize {
-        // The order check doubles the memory use.
-        let rows = self.by_backend.values().map(|ledger| 1 + ledger.entries.len() + ledger.ends.len());
-        160 * rows.sum::<usize>() + size_of_val(&self.conflicts[..])
+        // The order check needs as much memory for an entry as the prefix does. Maps are half full.
+        let row = size_of::<(Entry, Span)>();
+        let rows = |ledger: &Ledger| 5 + 2 * ledger.prefix.len() + 4 * ledger.later.len() + ledger.ends.len();
+        row * self.by_backend.values().map(rows).sum::<usize>() + size_of_val(&self.conflicts[..])
     }
 }
 
@@ -161,6 +197,25 @@ impl Recorded {
                     place.position
                 )
             });
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_entry_that_fills_a_gap_extends_the_known_part() {
+        let entry = |id| Entry { id, step: 0, is_undo: false, amount: 1 };
+        let (mut ledger, read) = (Ledger::default(), Span { invoked: 0, ended: 1 });
+        for (position, known) in [(2, 0), (0, 1), (5, 1), (1, 3)] {
+            assert!(ledger.add(position, entry(position), read));
+            assert_eq!(ledger.known(), known);
+        }
+        assert!(ledger.entries().eq([0, 1, 2, 5].map(|position| (position, entry(position)))));
+        for position in [2, 5] {
+            assert!(ledger.add(position, entry(position), read) && !ledger.add(position, entry(9), read));
         }
     }
 }

@@ -4,7 +4,7 @@
 //! and each read that lacks it. It precedes the reply that confirms it. The check merges the ledgers, and
 //! applies each entry as early as these constraints allow.
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::BTreeMap;
 
 use super::Recorded;
 use super::ledgers::{Entry, Place};
@@ -16,6 +16,27 @@ use crate::undecided::Undecided;
 /// A lower bound on the time of an entry: an operation that began before the entry was applied, and the
 /// entry's place. The bound also holds for all later entries.
 type Earliest = (Span, Place);
+
+/// The entries that the merge has applied: for each backend, their positions in ascending order, with their
+/// bounds.
+#[derive(Default)]
+struct Applied(BTreeMap<u32, Vec<(u64, Earliest)>>);
+
+impl Applied {
+    fn get(&self, place: Place) -> Option<Earliest> {
+        let ledger = self.0.get(&place.backend)?;
+        let found = ledger.binary_search_by_key(&place.position, |(position, _)| *position).ok()?;
+        Some(ledger[found].1)
+    }
+
+    fn push(&mut self, place: Place, earliest: Earliest) {
+        self.0.entry(place.backend).or_default().push((place.position, earliest));
+    }
+
+    fn len(&self) -> usize {
+        self.0.values().map(Vec::len).sum()
+    }
+}
 
 impl Recorded {
     /// The ledger entry that precedes `entry` in its saga, among the entries that were read. A saga applies
@@ -44,21 +65,19 @@ impl Recorded {
     /// Tries to merge all ledgers into one order that agrees with real time, and reports the first entry that
     /// does not fit. Requires that every entry was matched to a step of a call.
     pub(super) fn check_times(&self, findings: &mut Findings, budget: &Budget<'_>) -> Result<(), Undecided> {
-        let mut ledgers: BTreeMap<u32, (VecDeque<_>, Option<Earliest>)> = BTreeMap::new();
-        for (place, entry) in self.ledgers.entries() {
-            ledgers.entry(place.backend).or_default().0.push_back((place, entry));
-        }
+        let mut ledgers: Vec<(_, Option<Earliest>)> =
+            self.ledgers.by_ledger().map(|entries| (entries.peekable(), None)).collect();
         let describe = |place: Place| {
             format!("{} at {}", self.calls.describe(self.ledgers.at(place).0), self.nodes.name(place.backend))
         };
-        let (mut applied, mut step) = (BTreeMap::<Place, Earliest>::new(), 0);
+        let (mut applied, mut step) = (Applied::default(), 0);
         loop {
             let before = applied.len();
-            for (waiting, last) in ledgers.values_mut() {
-                while let Some(&(place, entry)) = waiting.front() {
+            for (waiting, last) in &mut ledgers {
+                while let Some(&(place, entry)) = waiting.peek() {
                     step += 1;
                     budget.check(step, 0)?;
-                    let predecessor = self.predecessor(entry).map(|place| applied.get(&place).copied());
+                    let predecessor = self.predecessor(entry).map(|place| applied.get(place));
                     if predecessor == Some(None) {
                         break;
                     }
@@ -92,9 +111,9 @@ impl Recorded {
                         );
                         return Ok(());
                     }
-                    applied.insert(place, earliest);
+                    applied.push(place, earliest);
                     *last = Some(earliest);
-                    waiting.pop_front();
+                    waiting.next();
                 }
             }
             if applied.len() == before {
@@ -102,7 +121,7 @@ impl Recorded {
             }
         }
         let blocked: Vec<Place> =
-            ledgers.values().filter_map(|(waiting, _)| Some(waiting.front()?.0)).collect();
+            ledgers.iter_mut().filter_map(|(waiting, _)| Some(waiting.peek()?.0)).collect();
         if !blocked.is_empty() {
             report(
                 findings,
