@@ -1,6 +1,8 @@
 //! Hashes that are the same on every machine and in every build.
 
 use std::fmt;
+use std::iter::Sum;
+use std::ops::{Add, Sub};
 
 use serde::{Deserialize, Serialize};
 
@@ -16,6 +18,29 @@ impl fmt::Display for Digest {
 }
 
 crate::debug_as_display!(Digest);
+
+/// The digest of a state is the sum of those of its items. Sums wrap around.
+impl Add for Digest {
+    type Output = Digest;
+
+    fn add(self, other: Digest) -> Digest {
+        Digest(self.0.wrapping_add(other.0))
+    }
+}
+
+impl Sub for Digest {
+    type Output = Digest;
+
+    fn sub(self, other: Digest) -> Digest {
+        Digest(self.0.wrapping_sub(other.0))
+    }
+}
+
+impl Sum for Digest {
+    fn sum<I: Iterator<Item = Digest>>(digests: I) -> Digest {
+        digests.fold(Digest::default(), Add::add)
+    }
+}
 
 /// Builds a [`Digest`] from parts: FNV-1a over their bytes, then the finaliser of `SplitMix64`.
 #[derive(Clone, Copy, Debug)]

@@ -9,8 +9,7 @@ use std::fmt::{self, Display};
 use rashomon_core::NodeId;
 use serde::{Deserialize, Serialize};
 
-use super::machine::Session;
-use super::{Digest, Machine, Proposal};
+use super::{Answer, Digest, LastRequest, Machine, Proposal, Register};
 
 /// Maximum number of entries in an excerpt of a whole table of a machine.
 const MAX_ENTRIES: usize = 16;
@@ -89,29 +88,49 @@ impl Display for Size {
     }
 }
 
+/// The last request of a session.
+#[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
+struct Session {
+    sequence: u64,
+    answer: Answer,
+}
+
 impl Machine {
     /// The fingerprint with the last few entries of each table.
     pub fn fingerprint(&self) -> Fingerprint {
         Fingerprint {
             digest: self.digest(),
-            registers: Excerpt::last(&self.registers, MAX_ENTRIES, |value| *value),
+            registers: self.excerpt_of_registers(self.registers.rows().rev().take(MAX_ENTRIES)),
             sets: Excerpt::last(&self.sets, MAX_ENTRIES, |set| Size(set.len())),
-            sessions: Excerpt::last(&self.sessions, MAX_ENTRIES, |session| *session),
+            sessions: self.excerpt_of_sessions(self.sessions.rows().rev().take(MAX_ENTRIES)),
         }
     }
 
     /// The fingerprint with only the key and the session of the proposal that was just applied, if any.
     pub fn fingerprint_after(&self, proposal: Option<&Proposal>) -> Fingerprint {
         let key = proposal.map(|proposal| proposal.command.key());
-        let register = key.filter(|_| !self.registers.is_empty()).map(str::to_owned);
+        let register = key.and_then(|key| self.registers.get(key));
         let set = key.filter(|_| !self.sets.is_empty()).map(str::to_owned);
-        let session = proposal.and_then(|proposal| proposal.id).map(|id| id.session);
+        let session = proposal.and_then(|proposal| self.sessions.get(&proposal.id?.session));
         Fingerprint {
             digest: self.digest(),
-            registers: Excerpt::new(&self.registers, register, |value| *value),
+            registers: self.excerpt_of_registers(register),
             sets: Excerpt::new(&self.sets, set, |set| Size(set.len())),
-            sessions: Excerpt::new(&self.sessions, session, |session| *session),
+            sessions: self.excerpt_of_sessions(session),
         }
+    }
+
+    fn excerpt_of_registers<'r>(&self, rows: impl IntoIterator<Item = &'r Register>) -> Excerpt<String, i64> {
+        let entries = rows.into_iter().map(|Register(key, value)| (key.clone(), *value));
+        Excerpt(self.registers.len(), entries.collect())
+    }
+
+    fn excerpt_of_sessions<'r>(
+        &self,
+        rows: impl IntoIterator<Item = &'r LastRequest>,
+    ) -> Excerpt<u64, Session> {
+        let entry = |&LastRequest(session, sequence, answer)| (session, Session { sequence, answer });
+        Excerpt(self.sessions.len(), rows.into_iter().map(entry).collect())
     }
 }
 

@@ -6,7 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use rashomon_core::rpc::{ErrorCode, RequestId, RpcError};
 use serde::{Deserialize, Serialize};
 
-use super::{Command, Digest, Item, Proposal, Query, Reply};
+use super::{Command, Digest, Hasher, LastRequest, Proposal, Query, Register, Reply, Table};
 
 /// The result of a command.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -61,20 +61,13 @@ impl Applied {
     }
 }
 
-/// The last request of a session.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub(super) struct Session {
-    pub(super) sequence: u64,
-    pub(super) answer: Answer,
-}
-
 /// Registers, sets and the session table.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Machine {
-    pub(super) registers: BTreeMap<String, i64>,
+    pub(super) registers: Table<Register>,
     pub(super) sets: BTreeMap<String, BTreeSet<i64>>,
-    pub(super) sessions: BTreeMap<u64, Session>,
-    digest: Digest,
+    pub(super) sessions: Table<LastRequest>,
+    sets_digest: Digest,
 }
 
 impl Machine {
@@ -85,7 +78,7 @@ impl Machine {
 
     /// The digest of the whole state. Equal states have equal digests, and different ones almost never.
     pub fn digest(&self) -> Digest {
-        self.digest
+        self.registers.digest() + self.sets_digest + self.sessions.digest()
     }
 
     /// The number of entries of the session table.
@@ -105,10 +98,10 @@ impl Machine {
 
     /// The answer from the session table, if the request ran before.
     fn recall(&self, id: RequestId) -> Option<Applied> {
-        let session = self.sessions.get(&id.session)?;
-        match id.sequence.cmp(&session.sequence) {
+        let LastRequest(_, sequence, answer) = *self.sessions.get(&id.session)?;
+        match id.sequence.cmp(&sequence) {
             Ordering::Less => Some(Applied::Superseded),
-            Ordering::Equal => Some(Applied::Repeated(session.answer)),
+            Ordering::Equal => Some(Applied::Repeated(answer)),
             Ordering::Greater => None,
         }
     }
@@ -121,7 +114,7 @@ impl Machine {
                 Answer::Written
             }
             Command::Cas { key, from, to } => {
-                let found = self.registers.get(key).copied();
+                let found = self.register(key);
                 if found == *from {
                     self.set_register(key, *to);
                     Answer::Swapped
@@ -134,13 +127,13 @@ impl Machine {
                 Answer::Added
             }
             Command::Increment { key, delta } => {
-                let sum = self.registers.get(key).copied().unwrap_or_default();
+                let sum = self.register(key).unwrap_or_default();
                 self.set_register(key, sum.saturating_add(*delta));
                 Answer::Added
             }
         };
         if let Some(RequestId { session, sequence }) = proposal.id {
-            self.set_session(session, Session { sequence, answer });
+            self.sessions.insert(LastRequest(session, sequence, answer));
         }
         answer
     }
@@ -148,32 +141,26 @@ impl Machine {
     /// Answers a query from the present state.
     pub fn answer(&self, query: &Query) -> Reply {
         match query {
-            Query::Read { key } => Reply::ReadOk { value: self.registers.get(key).copied() },
+            Query::Read { key } => Reply::ReadOk { value: self.register(key) },
             Query::ReadSet { key } => Reply::ReadSetOk {
                 value: self.sets.get(key).map_or_default(|set| set.iter().copied().collect()),
             },
         }
     }
 
+    fn register(&self, key: &str) -> Option<i64> {
+        self.registers.get(key).map(|Register(_, value)| *value)
+    }
+
     pub(super) fn set_register(&mut self, key: &str, value: i64) {
-        let old = self.registers.insert(key.to_owned(), value);
-        self.exchange(old.map(|old| Item::hash_register(key, old)), Item::hash_register(key, value));
+        self.registers.insert(Register(key.to_owned(), value));
     }
 
     pub(super) fn add_element(&mut self, key: &str, element: i64) {
         if self.sets.entry(key.to_owned()).or_default().insert(element) {
-            self.exchange(None, Item::hash_element(key, element));
+            let digest = Hasher::new("element").text(key).maybe(Some(element)).finish();
+            self.sets_digest = self.sets_digest + digest;
         }
-    }
-
-    pub(super) fn set_session(&mut self, id: u64, session: Session) {
-        let old = self.sessions.insert(id, session);
-        self.exchange(old.map(|old| Item::hash_session(id, old)), Item::hash_session(id, session));
-    }
-
-    /// Replaces the hash of one item in the digest by that of another.
-    fn exchange(&mut self, old: Option<Digest>, new: Digest) {
-        self.digest.0 = self.digest.0.wrapping_sub(old.unwrap_or_default().0).wrapping_add(new.0);
     }
 }
 

@@ -3,8 +3,8 @@
 use serde::{Deserialize, Serialize};
 use thiserror::Error;
 
-use super::machine::{Answer, Machine, Session};
-use super::{Digest, Hasher, LONGEST_KEY};
+use super::machine::{Answer, Machine};
+use super::{LONGEST_KEY, LastRequest, Page, Register};
 
 /// A part of the state that can be restored on its own.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -33,6 +33,10 @@ pub enum Item {
         /// The answer to that request.
         answer: Answer,
     },
+    /// A page of registers, if there are many.
+    Registers(Page<Register>),
+    /// A page of the session table, if that is large.
+    Sessions(Page<LastRequest>),
 }
 
 /// Items that fit into one message.
@@ -54,40 +58,24 @@ pub enum RestoreError {
 }
 
 impl Item {
-    pub(super) fn hash_register(key: &str, value: i64) -> Digest {
-        Hasher::new("register").text(key).maybe(Some(value)).finish()
-    }
-
-    pub(super) fn hash_element(key: &str, element: i64) -> Digest {
-        Hasher::new("element").text(key).maybe(Some(element)).finish()
-    }
-
-    pub(super) fn hash_session(id: u64, session: Session) -> Digest {
-        let hasher = Hasher::new("session").number(id).number(session.sequence);
-        match session.answer {
-            Answer::Written => hasher.text("written"),
-            Answer::Swapped => hasher.text("swapped"),
-            Answer::Mismatch(found) => hasher.text("mismatch").maybe(found),
-            Answer::Added => hasher.text("added"),
-        }
-        .finish()
-    }
-
     /// An upper bound of the length of its JSON. A byte of a key takes at most six, a number at most twenty.
     fn bytes(&self) -> usize {
         match self {
             Item::Register { key, .. } => 64 + 6 * key.len(),
             Item::Elements { key, elements } => 64 + 6 * key.len() + 21 * elements.len(),
             Item::Session { .. } => 160,
+            Item::Registers(page) => 64 + page.bytes(),
+            Item::Sessions(page) => 64 + page.bytes(),
         }
     }
 }
 
 impl Machine {
-    /// The whole state, in chunks that each fit into one message. Equal states have equal chunks.
+    /// The whole state, in chunks that each fit into one message. Machines that have run the same
+    /// commands have equal chunks.
     pub fn chunks(&self) -> Vec<Chunk> {
         let registers =
-            self.registers.iter().map(|(key, value)| Item::Register { key: key.clone(), value: *value });
+            self.registers.parts(|Register(key, value)| Item::Register { key, value }, Item::Registers);
         let sets = self.sets.iter().flat_map(|(key, set)| {
             let elements: Vec<i64> = set.iter().copied().collect();
             elements
@@ -95,14 +83,11 @@ impl Machine {
                 .map(|part| Item::Elements { key: key.clone(), elements: part.to_vec() })
                 .collect::<Vec<_>>()
         });
-        let sessions = self.sessions.iter().map(|(session, last)| Item::Session {
-            session: *session,
-            sequence: last.sequence,
-            answer: last.answer,
-        });
+        let session = |LastRequest(session, sequence, answer)| Item::Session { session, sequence, answer };
+        let sessions = self.sessions.parts(session, Item::Sessions);
         let mut chunks = vec![Chunk::new()];
         let mut filled = 0;
-        for item in registers.chain(sets).chain(sessions) {
+        for item in registers.into_iter().chain(sets).chain(sessions) {
             let bytes = item.bytes();
             if filled + bytes > CHUNK_BYTES && filled > 0 {
                 chunks.push(Chunk::new());
@@ -135,8 +120,10 @@ impl Machine {
                     }
                 }
                 Item::Session { session, sequence, answer } => {
-                    self.set_session(*session, Session { sequence: *sequence, answer: *answer });
+                    self.sessions.insert(LastRequest(*session, *sequence, *answer));
                 }
+                Item::Registers(page) => self.registers.insert_page(page),
+                Item::Sessions(page) => self.sessions.insert_page(page),
             }
         }
         Ok(())
@@ -148,7 +135,7 @@ mod tests {
     use proptest::prelude::*;
     use rashomon_core::rpc::RequestId;
 
-    use super::super::{Command, Proposal};
+    use super::super::{Command, Proposal, Snapshot};
     use super::*;
 
     fn machine(commands: Vec<(u64, Command)>) -> Machine {
@@ -201,6 +188,22 @@ mod tests {
             let bytes = serde_json::to_string(&chunk).unwrap().len();
             assert!(bytes <= CHUNK_BYTES, "{bytes}");
         }
+    }
+
+    #[test]
+    fn a_large_state_is_in_pages_and_a_restored_one_continues_with_the_same_chunks() {
+        let write = |number: u64| (number, Command::Write { key: number.to_string(), value: 1 });
+        let chunks = machine((0..3000).map(write).collect()).chunks();
+        assert!(chunks.iter().flatten().count() < 200);
+        let json = serde_json::to_string(&chunks).unwrap();
+        let read: Vec<Chunk> = serde_json::from_str(&json).unwrap();
+        let mut restored = Machine::restore(read.iter().flatten()).unwrap();
+        for (session, command) in (3000..4000).map(write) {
+            restored.apply(&Proposal { id: Some(RequestId { session, sequence: session + 1 }), command });
+        }
+        assert_eq!(restored, machine((0..4000).map(write).collect()));
+        let without_sessions = Snapshot::new((), &restored).without_sessions();
+        assert_eq!(without_sessions.restore().unwrap().sessions(), 0);
     }
 
     #[test]

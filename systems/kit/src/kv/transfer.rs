@@ -10,8 +10,8 @@ use serde::{Deserialize, Serialize};
 
 use super::{Chunk, Item, Machine, RestoreError};
 
-/// A state in chunks. `Id` identifies it, for example by the last command that it includes; equal states have
-/// equal chunks, so those of one state may come from several nodes.
+/// A state in chunks. `Id` identifies it, for example by the last command that it includes. All replicas have
+/// equal chunks after that command, so the chunks may come from several nodes.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Snapshot<Id, C = Chunk> {
     /// Which state it is.
@@ -43,7 +43,7 @@ impl<Id: Clone> Snapshot<Id> {
     #[must_use]
     pub fn without_sessions(mut self) -> Snapshot<Id> {
         for chunk in &mut self.chunks {
-            chunk.retain(|item| !matches!(item, Item::Session { .. }));
+            chunk.retain(|item| !matches!(item, Item::Session { .. } | Item::Sessions(_)));
         }
         self
     }
