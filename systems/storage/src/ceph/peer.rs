@@ -54,7 +54,7 @@ impl Peer {
     /// Queues the next part of the backfill, sized so that it finishes in `ticks` ticks. Does nothing if the
     /// replica is behind.
     pub(super) fn continue_backfill(&mut self, ticks: u32) {
-        if self.queue.len() < MAX_BACKLOG {
+        if self.queue.iter().take(MAX_BACKLOG).map(Change::weight).sum::<usize>() < MAX_BACKLOG {
             self.queue.extend(self.backfill.drain(..self.backfill.len() / ticks.max(1) as usize));
         }
     }

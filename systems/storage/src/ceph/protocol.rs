@@ -8,7 +8,7 @@ use std::time::Duration;
 use rashomon_consensus::paxos;
 use rashomon_core::rpc::RequestId;
 use rashomon_core::{Context, NodeId, Protocol, Time, variant_name};
-use rashomon_kit::kv::{Answer, Command, Reply, Request};
+use rashomon_kit::kv::{Answer, Command, LastRequest, Page, Register, Reply, Request};
 use serde::{Deserialize, Serialize};
 
 use super::map::FullMap;
@@ -80,12 +80,27 @@ pub enum Change {
     Object(String, i64),
     /// Backfill: the last trimmed request of a session, with its answer.
     Request(RequestId, Answer),
+    /// Backfill: a page of objects, if the group has many.
+    Objects(Page<Register>),
+    /// Backfill: a page of trimmed requests, if the group has many.
+    Requests(Page<LastRequest>),
     /// The backfill ends.
     Complete,
     /// The copy has the authoritative log of this interval.
     Activate(Epoch),
     /// All copies of this interval are activated, and it may serve.
     Start(Epoch),
+}
+
+impl Change {
+    /// How many changes it stands for: a page has one for each row.
+    pub(super) fn weight(&self) -> usize {
+        match self {
+            Change::Objects(page) => page.rows().len(),
+            Change::Requests(page) => page.rows().len(),
+            _ => 1,
+        }
+    }
 }
 
 /// How up to date one copy of a placement group is.

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, VecDeque};
 
 use rashomon_core::rpc::RequestId;
 use rashomon_kit::Journaled;
-use rashomon_kit::kv::Answer;
+use rashomon_kit::kv::{Answer, LastRequest, Register, Table};
 
 use super::bugs::DIVERGENT_ENTRIES_KEPT;
 use super::map::FullMap;
@@ -20,9 +20,9 @@ pub(super) struct Replica {
     pub(super) progress: Progress,
     pub(super) tail: Version,
     pub(super) log: VecDeque<Entry>,
-    objects: BTreeMap<String, i64>,
+    objects: Table<Register>,
     /// The last trimmed request of each session.
-    requests: BTreeMap<u64, (RequestId, Answer)>,
+    requests: Table<LastRequest>,
 }
 
 impl Replica {
@@ -34,8 +34,12 @@ impl Replica {
                     self.log.pop_front_if(|entry| entry.version.1 <= *to)
                 {
                     self.tail = version;
-                    self.objects.extend(value.map(|value| (key, value)));
-                    self.requests.extend(keeps_requests.then_some((request.session, (request, answer))));
+                    if let Some(value) = value {
+                        self.objects.insert(Register(key, value));
+                    }
+                    if *keeps_requests {
+                        self.remember(request, answer);
+                    }
                 }
             }
             Change::RollBack(to) => self.log.retain(|entry| entry.version.1 <= *to),
@@ -43,10 +47,10 @@ impl Replica {
                 let progress = Progress { is_incomplete: true, activated: 0, ..self.progress };
                 *self = Replica { progress, tail: *tail, ..Replica::default() };
             }
-            Change::Object(key, value) => drop(self.objects.insert(key.clone(), *value)),
-            Change::Request(request, answer) => {
-                self.requests.insert(request.session, (*request, *answer));
-            }
+            Change::Object(key, value) => self.objects.insert(Register(key.clone(), *value)),
+            Change::Request(request, answer) => self.remember(*request, *answer),
+            Change::Objects(page) => self.objects.insert_page(page),
+            Change::Requests(page) => self.requests.insert_page(page),
             Change::Complete => self.progress.is_incomplete = false,
             Change::Activate(interval) => self.progress.activated = *interval,
             Change::Start(interval) => self.progress.started = *interval,
@@ -54,18 +58,23 @@ impl Replica {
         self.progress.head = self.log.back().map_or(self.tail, |entry| entry.version);
     }
 
+    fn remember(&mut self, request: RequestId, answer: Answer) {
+        self.requests.insert(LastRequest(request.session, request.sequence, answer));
+    }
+
     /// The value of an object after the log entries up to `position`.
     pub(super) fn read(&self, key: &str, position: u64) -> Option<i64> {
         let last = self.log.iter().rfind(|entry| entry.version.1 <= position && entry.key == key);
-        last.map_or_else(|| self.objects.get(key).copied(), |entry| entry.value)
+        last.map_or_else(|| self.objects.get(key).map(|Register(_, value)| *value), |entry| entry.value)
     }
 
     /// The last request of a session, its answer, and a position that includes it.
     pub(super) fn last_request(&self, session: u64) -> Option<(RequestId, Answer, u64)> {
-        match self.log.iter().rfind(|entry| entry.request.session == session) {
-            Some(entry) => Some((entry.request, entry.answer, entry.version.1)),
-            None => self.requests.get(&session).map(|(request, answer)| (*request, *answer, self.tail.1)),
+        if let Some(entry) = self.log.iter().rfind(|entry| entry.request.session == session) {
+            return Some((entry.request, entry.answer, entry.version.1));
         }
+        let LastRequest(session, sequence, answer) = *self.requests.get(&session)?;
+        Some((RequestId { session, sequence }, answer, self.tail.1))
     }
 
     pub(super) fn info(&self) -> Info {
@@ -106,16 +115,19 @@ impl Replica {
     }
 
     fn full_copy(&self) -> (Vec<Change>, Vec<Change>) {
-        let mut backfill: Vec<Change> =
-            self.objects.iter().map(|(key, value)| Change::Object(key.clone(), *value)).collect();
-        backfill.extend(self.requests.values().map(|(request, answer)| Change::Request(*request, *answer)));
+        let mut backfill =
+            self.objects.parts(|Register(key, value)| Change::Object(key, value), Change::Objects);
+        let request =
+            |LastRequest(session, sequence, answer)| Change::Request(RequestId { session, sequence }, answer);
+        backfill.extend(self.requests.parts(request, Change::Requests));
         backfill.extend((!self.progress.is_incomplete).then_some(Change::Complete));
         (self.log_after(0, Some(Change::Reset(self.tail))), backfill)
     }
 
     /// The head and the objects, if the copy is complete.
     pub(super) fn contents(&self) -> Option<Contents> {
-        let mut objects = self.objects.clone();
+        let mut objects: BTreeMap<String, i64> =
+            self.objects.rows().map(|Register(key, value)| (key.clone(), *value)).collect();
         objects.extend(self.log.iter().filter_map(|entry| Some((entry.key.clone(), entry.value?))));
         (!self.progress.is_incomplete).then_some((self.progress.head.1, objects))
     }
@@ -138,6 +150,8 @@ pub(super) fn batch<'a>(changes: impl IntoIterator<Item = &'a Change>, cx: &Cx<'
             Change::Append(Entry { key, .. }) => 224 + escaped(key),
             Change::Object(key, _) => 40 + escaped(key),
             Change::Request(..) => 112,
+            Change::Objects(page) => 64 + page.bytes(),
+            Change::Requests(page) => 64 + page.bytes(),
             _ => 64,
         };
         bytes <= BATCH_BYTES
@@ -190,5 +204,33 @@ impl Journaled for Store {
             records.extend(changes.chunks(8).map(|changes| Record::Changes(group, changes.to_vec())));
         }
         records
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_large_copy_is_stored_in_pages_and_keeps_its_objects_and_requests() {
+        let (mut store, count) = (Store::default(), 5000);
+        for position in 1..=count {
+            let request = RequestId { session: position, sequence: 3 };
+            let (version, key) = (Version(1, position), position.to_string());
+            let entry = Entry { version, request, answer: Answer::Written, key, value: Some(7) };
+            let trim = Change::Trim { to: position - 1, keeps_requests: true };
+            store.apply(&Record::Changes(0, vec![Change::Append(entry), trim]));
+        }
+        let records = store.snapshot();
+        assert!(records.len() < 30, "{} records", records.len());
+
+        let mut restored = Store::default();
+        for record in &records {
+            restored.apply(&serde_json::from_str(&serde_json::to_string(record).unwrap()).unwrap());
+        }
+        assert_eq!(restored.replica(0).contents(), store.replica(0).contents());
+        assert_eq!(restored.replica(0).read("17", count), Some(7));
+        let request = RequestId { session: 17, sequence: 3 };
+        assert_eq!(restored.replica(0).last_request(17), Some((request, Answer::Written, count - 1)));
     }
 }
