@@ -43,8 +43,12 @@ impl FailedRequests {
             self.last_success = None;
             return;
         };
+        // A long run has many faults and errors, so all earlier faults are visited only once for each fault.
+        if self.cause == Some(last.id) {
+            return;
+        }
         let stops_processes = last.kind.ends_process() || last.kind.pauses();
-        let had_recovered = |success| earlier.iter().all(|fault| fault.until <= success);
+        let had_recovered = |success| earlier.iter().rev().all(|fault| fault.until <= success);
         if stops_processes && !self.fails_by_itself && self.last_success.is_some_and(had_recovered) {
             self.cause = Some(last.id);
         }
