@@ -8,7 +8,7 @@ trap 'rm -rf "$work"' EXIT
 runs=${1:-$work/runs}
 
 systems=(raft paxos zab etcd zookeeper --workload register --nodes 3 --rate 100)
-flags=(--nemesis kill,partition --target leader --steady-time 4s --fault-time 4s --seeds 5)
+flags=(--nemesis kill,partition --target leader --steady-time 4s --fault-time 4s --seeds 5 --search 0s)
 rashomon compare "${systems[@]}" "${flags[@]}" --out "$runs"
 
 cat "$runs/latest/comparison.html" - >"$work/picture.html" <<'END'

@@ -98,6 +98,11 @@ pub trait Workload: Generator<Invocation> {
     #[doc(hidden)]
     fn use_types_of_maelstrom(&mut self) {}
 
+    /// Called before the first operation of a measured run. Requests then no longer change which nodes get
+    /// the load, since a fault at an idle node would measure nothing.
+    #[doc(hidden)]
+    fn keep_routes(&mut self) {}
+
     /// Starts tracking the [`backlog`](Self::backlog), if writes may take a while to become visible.
     #[doc(hidden)]
     fn track_backlog(&mut self) {}

@@ -2,7 +2,8 @@
 //!
 //! - A read is *stale* if it lacks a write that was acknowledged before the read began. Its *age* is the time
 //!   from the earliest such acknowledgement to the start of the read.
-//! - An acknowledged write is *lost* if all final reads of its key lack it.
+//! - An acknowledged write is *lost* if its checker says so, or else if all final reads of its key lack it.
+//!   A later write to a register would hide that, so registers count only if each is written once.
 //! - A write is *duplicated* if a read shows it twice.
 //!
 //! A read of a register lacks a write if it returns a value that is certainly older: the write of that value
@@ -59,6 +60,10 @@ impl Data {
         // Elements that never came out may be lost or not, so they rule out a count of zero.
         let lost = |lost: u64, unseen: u64| (lost > 0 || unseen == 0).then_some(lost);
         let counts = match self {
+            Data::Sets if verdict.stats.contains_key("lost") => {
+                let [is_read, duplicated] = self.measure_reads(history, final_reads, figures);
+                [is_read.and(lost(stat("lost"), verdict.unknown.len() as u64)), duplicated]
+            }
             Data::Registers | Data::Sets => self.measure_reads(history, final_reads, figures),
             Data::Queues if stat("acknowledged") > 0 => [
                 lost(stat("lost"), stat("remaining") + verdict.unknown.len() as u64),
@@ -85,7 +90,8 @@ impl Data {
         figures: &mut Figures,
     ) -> [Option<u64>; 2] {
         let (mut lost, mut duplicated) = (None, None);
-        for key in accesses::by_key(history).values() {
+        let keys = accesses::by_key(history);
+        for key in keys.values() {
             let mut never_shown: Option<BTreeMap<usize, Time>> = None;
             for read in &key.reads {
                 let lacking = if self == Data::Sets { key.not_in(read) } else { key.newer_than(read) };
@@ -109,7 +115,8 @@ impl Data {
                 *duplicated.get_or_insert(0) += key.duplicated() as u64;
             }
         }
-        [lost, duplicated]
+        let has_overwrites = self == Data::Registers && keys.values().any(|key| key.writes.len() > 1);
+        [lost.filter(|_| !has_overwrites), duplicated]
     }
 }
 

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use procfs_core::process::{Io, Schedstat, Stat, Status};
+use procfs_core::process::{Io, Schedstat, SmapsRollup, Stat, Status};
 use procfs_core::{FromRead, Meminfo};
 
 use crate::tree;
@@ -53,6 +53,32 @@ pub fn available_memory() -> Option<u64> {
     };
     let of_container = read("max").zip(read("current")).map(|(max, current)| max.saturating_sub(current));
     Some(Meminfo::from_file("/proc/meminfo").ok()?.mem_available?.min(of_container.unwrap_or(u64::MAX)))
+}
+
+/// The most memory that a group of processes is known to have used, in bytes: the peak of one of them, or what
+/// all have now. A page that they share counts once.
+pub fn memory_of_group(pids: &[i32]) -> Option<u64> {
+    let share = |pid: &i32| {
+        let rollup = SmapsRollup::from_file(format!("/proc/{pid}/smaps_rollup")).ok()?;
+        rollup.memory_map_rollup.iter().next()?.extension.map.get("Pss").copied()
+    };
+    let peak = pids.iter().copied().filter_map(peak_memory).max()?;
+    Some(peak.max(pids.iter().filter_map(share).sum()))
+}
+
+/// Whether a process can sync without a system call for it: through `io_uring`, or a file that is open with
+/// `O_SYNC` or `O_DSYNC`.
+pub fn syncs_implicitly(pid: i32) -> bool {
+    let has_sync_flag = |descriptor: &std::ffi::OsStr| {
+        let info = std::fs::read_to_string(format!("/proc/{pid}/fdinfo/{}", descriptor.display())).ok()?;
+        let flags = info.lines().find_map(|line| line.strip_prefix("flags:"))?;
+        // `O_SYNC` includes the bit of `O_DSYNC`.
+        Some(i32::from_str_radix(flags.trim(), 8).ok()? & libc::O_DSYNC != 0)
+    };
+    std::fs::read_dir(format!("/proc/{pid}/fd")).into_iter().flatten().flatten().any(|file| {
+        std::fs::read_link(file.path()).is_ok_and(|target| target.as_os_str() == "anon_inode:[io_uring]")
+            || has_sync_flag(&file.file_name()) == Some(true)
+    })
 }
 
 /// The peak of the resident memory of a process, in bytes.

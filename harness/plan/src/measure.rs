@@ -1,9 +1,11 @@
 //! What a run measures, and the limits that it must keep.
 
+use std::str::FromStr;
 use std::time::Duration;
 
+use rashomon_results::comparison::RelativeLimit;
 use rashomon_results::measurement::{LIMITS, Metric};
-use serde::{Deserialize, Serialize};
+use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
 use crate::derives::{Args, JsonSchema};
 
@@ -28,20 +30,20 @@ pub struct Measure {
     #[arg(skip)]
     pub experiment: bool,
     /// Fail if reads or writes are not served for longer than this.
-    #[serde(with = "humantime_serde", skip_serializing_if = "Option::is_none")]
-    #[arg(long, value_name = "TIME", value_parser = crate::parse_time, help_heading = "Limits")]
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[arg(long, value_name = "TIME", help_heading = "Limits")]
     #[schemars(with = "Option<String>")]
-    pub max_outage: Option<Duration>,
+    pub max_outage: Option<Limit>,
     /// Fail if service returns later than this after the end of a fault.
-    #[serde(with = "humantime_serde", skip_serializing_if = "Option::is_none")]
-    #[arg(long, value_name = "TIME", value_parser = crate::parse_time, help_heading = "Limits")]
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[arg(long, value_name = "TIME", help_heading = "Limits")]
     #[schemars(with = "Option<String>")]
-    pub max_recovery: Option<Duration>,
+    pub max_recovery: Option<Limit>,
     /// Fail if more than 1% of the requests take longer than this, from when they were due.
-    #[serde(with = "humantime_serde", skip_serializing_if = "Option::is_none")]
-    #[arg(long, value_name = "TIME", value_parser = crate::parse_time, help_heading = "Limits")]
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[arg(long, value_name = "TIME", help_heading = "Limits")]
     #[schemars(with = "Option<String>")]
-    pub max_p99: Option<Duration>,
+    pub max_p99: Option<Limit>,
 }
 
 impl Measure {
@@ -57,9 +59,57 @@ impl Measure {
         }
     }
 
-    /// The limits that are set, each with its name and its metric.
+    /// The limits that are set and are times, each with its name and its metric.
     pub fn limits(self) -> impl Iterator<Item = (&'static str, Metric, Duration)> {
         let limits = [self.max_outage, self.max_recovery, self.max_p99];
-        LIMITS.into_iter().zip(limits).filter_map(|((name, metric), limit)| Some((name, metric, limit?)))
+        LIMITS.into_iter().zip(limits).filter_map(|((name, metric), limit)| match limit? {
+            Limit::Time(time) => Some((name, metric, time)),
+            Limit::Growth(_) => None,
+        })
+    }
+
+    /// Removes the limits that are relative to a baseline. They apply to a whole comparison, and to no run.
+    pub fn take_relative_limits(&mut self) -> Vec<RelativeLimit> {
+        let limits = [&mut self.max_outage, &mut self.max_recovery, &mut self.max_p99];
+        let take = |((name, metric), limit): ((&'static str, Metric), &mut Option<Limit>)| {
+            let Some(Limit::Growth(percent)) = *limit else { return None };
+            *limit = None;
+            Some(RelativeLimit { name, metric, percent })
+        };
+        LIMITS.into_iter().zip(limits).filter_map(take).collect()
+    }
+}
+
+/// The value of a limit.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Limit {
+    /// The longest time that a run may measure.
+    Time(Duration),
+    /// By how many percent a comparison may exceed its baseline. Only a flag can have this value.
+    Growth(u32),
+}
+
+impl FromStr for Limit {
+    type Err = String;
+
+    fn from_str(text: &str) -> Result<Limit, String> {
+        let Some(number) = text.strip_suffix('%') else { return crate::parse_time(text).map(Limit::Time) };
+        let percent = number.strip_prefix('+').and_then(|number| number.parse().ok());
+        percent.map(Limit::Growth).ok_or_else(|| "a relative limit is a whole number such as +20%".to_owned())
+    }
+}
+
+impl Serialize for Limit {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        match self {
+            Limit::Time(time) => humantime_serde::serialize(time, serializer),
+            Limit::Growth(percent) => serializer.collect_str(&format_args!("+{percent}%")),
+        }
+    }
+}
+
+impl<'de> Deserialize<'de> for Limit {
+    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Limit, D::Error> {
+        humantime_serde::deserialize(deserializer).map(Limit::Time)
     }
 }

@@ -211,6 +211,9 @@ pub struct Record {
     pub messages: Option<u64>,
     /// Indices of the events of the final reads after settling; empty unless all of these reads succeeded.
     pub final_reads: Range<u64>,
+    /// When each request of a measurement was due, by the index of its invocation.
+    #[serde(rename = "due_ns", skip_serializing_if = "BTreeMap::is_empty")]
+    pub due: BTreeMap<u64, Time>,
     /// Whether the run was cut short before all final reads had succeeded.
     pub lacks_final_reads: bool,
     /// Whether the final reads succeeded while every node ran.

@@ -18,6 +18,8 @@ pub(super) struct Axis {
     ticks: Vec<(f64, String)>,
     /// On how many lines the labels take turns, so that long ones do not overlap.
     lines: usize,
+    /// What the axis shows, with its unit.
+    title: String,
 }
 
 impl Axis {
@@ -30,14 +32,14 @@ impl Axis {
         let numbers = (from / step).ceil() as i64..=(to / step).floor() as i64;
         let ticks =
             numbers.map(|number| (number as f64 * step * 1e6).round() / 1e6).map(|tick| (tick, label(tick)));
-        Axis { from, to, is_logarithmic: false, ticks: ticks.collect(), lines: 1 }
+        Axis { from, to, is_logarithmic: false, ticks: ticks.collect(), lines: 1, title: String::new() }
     }
 
     /// An axis from 1 to the next power of ten.
     pub(super) fn logarithmic(highest: f64, label: impl Fn(f64) -> String) -> Axis {
         let to = highest.max(10.0).log10().ceil();
         let ticks = (0..=to as i32).map(|power| 10_f64.powi(power)).map(|tick| (tick, label(tick)));
-        Axis { from: 0.0, to, is_logarithmic: true, ticks: ticks.collect(), lines: 1 }
+        Axis { from: 0.0, to, is_logarithmic: true, ticks: ticks.collect(), lines: 1, title: String::new() }
     }
 
     /// An axis with these names at 0, 1, 2 and so on. Each has room for this many `letters`.
@@ -45,7 +47,18 @@ impl Axis {
         let ticks: Vec<_> = names.enumerate().map(|(position, name)| (position as f64, name)).collect();
         let longest = ticks.iter().map(|(_, name)| name.chars().count()).max().unwrap_or(0);
         let lines = longest.div_ceil(letters.max(1)).min(ticks.len()).max(1);
-        Axis { from: -0.5, to: ticks.len() as f64 - 0.5, is_logarithmic: false, ticks, lines }
+        Axis {
+            from: -0.5,
+            to: ticks.len() as f64 - 0.5,
+            is_logarithmic: false,
+            ticks,
+            lines,
+            title: String::new(),
+        }
+    }
+
+    pub(super) fn titled(self, title: impl Into<String>) -> Axis {
+        Axis { title: title.into(), ..self }
     }
 
     fn share(&self, value: f64) -> f64 {
@@ -68,9 +81,9 @@ impl Chart {
         width - LEFT - RIGHT
     }
 
-    /// The height with all lines of labels.
+    /// The height with all lines of labels, and the title below them.
     pub(super) fn full_height(&self) -> f64 {
-        self.height + LABEL_LINE * (self.x.lines - 1) as f64
+        self.height + LABEL_LINE * self.x.lines as f64
     }
 
     pub(super) fn x(&self, value: f64) -> f64 {
@@ -116,6 +129,12 @@ impl Chart {
                 @let below = 16.0 + LABEL_LINE * (number % self.x.lines) as f64;
                 path.grid d={ "M" (self.x(*tick)) " " (floor) "v5" } {}
                 text x=(self.x(*tick)) y=(floor + below) text-anchor="middle" { (label) }
+            }
+            text x=(LEFT + Chart::inner_width(self.width) / 2.0) y=(self.full_height() - 4.0) text-anchor="middle" {
+                (self.x.title)
+            }
+            text transform={ "translate(12 " (TOP.midpoint(floor)) ") rotate(-90)" } text-anchor="middle" {
+                (self.y.title)
             }
         }
     }

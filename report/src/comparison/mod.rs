@@ -1,4 +1,4 @@
-//! A comparison as one page that works offline: a timeline, the table, the other plots, and every run.
+//! A comparison as one page that works offline: the table, the plots, and every run.
 
 mod chart;
 mod distribution;
@@ -80,16 +80,21 @@ fn render(comparison: &Comparison) -> String {
                             }
                         }
                         (changes(comparison))
-                        @for remark in comparison.baseline_remarks() { p.details { (remark) } }
-                        @for remark in comparison.remarks() { p.note { (remark) } }
+                        @for (column, search) in comparison.repeats() {
+                            p.command {
+                                @if let Some(report) = &search.report { a href={ "./" (report) } { "report of " (column) } " " }
+                                code { (describe::clean(&search.command, usize::MAX)) }
+                            }
+                        }
+                        @if let Some(caveat) = comparison.caveat() { p.note { (caveat) } }
                     }
-                    (timeline(0).unwrap_or_default())
                     section #table {
                         (table(&summary))
+                        @for remark in comparison.remarks() { p.details { (remark) } }
                         @for footnote in &summary.footnotes { p.details { (footnote) } }
                         p.command { code { (comparison.command) } }
                     }
-                    @for number in 1..faults.len() { (timeline(number).unwrap_or_default()) }
+                    @for number in 0..faults.len() { (timeline(number).unwrap_or_default()) }
                     (distributions(comparison, &rows))
                     (runs(comparison))
                 }
@@ -139,6 +144,8 @@ fn table(summary: &Summary<'_>) -> Markup {
                     }
                 } }
                 tbody {
+                    @let (name, cells) = &summary.correctness;
+                    tr { td { (name) } @for each in cells { (cell(each)) } }
                     tr {
                         td { "runs" }
                         @for (valid, text) in summary.columns.iter().map(|(_, runs)| verdict(runs)) {

@@ -1,8 +1,9 @@
 //! The plots of runs over time, and the colours and labels that all plots share.
 
 use maud::{Markup, html};
+use rashomon_core::figure::Unit;
 use rashomon_results::comparison::{Comparison, MeasuredRun, grouped};
-use rashomon_results::measurement::{Bucket, Metric, Quantity, Reading};
+use rashomon_results::measurement::{Bucket, Metric, Quantity};
 
 use super::chart::{Axis, Chart};
 
@@ -17,17 +18,28 @@ pub(super) fn colour(comparison: &Comparison, system: &str) -> String {
     format!("series-{}", systems.iter().position(|(other, _)| *other == system).unwrap_or(0) % COLOURS)
 }
 
-pub(super) fn tick(quantity: &Quantity) -> impl Fn(f64) -> String {
-    move |value| quantity.show(Reading::exact(value)).replace(".00 ", " ").replace(".0 ", " ")
+/// An axis for a quantity, from 0 to `highest`. All its numbers have the unit that its title names.
+pub(super) fn axis_of(quantity: &Quantity, highest: f64, steps: f64) -> Axis {
+    let (size, title) = match (quantity.unit, highest) {
+        (Unit::Number, _) => (1.0, "number"),
+        (Unit::Percent, _) => (1.0, "percent"),
+        (Unit::PerSecond, _) => (1.0, "per second"),
+        (Unit::Milliseconds, ..5e3) => (1.0, "time (ms)"),
+        (Unit::Milliseconds, _) => (1e3, "time (s)"),
+        (Unit::Bytes, ..5e3) => (1.0, "size (B)"),
+        (Unit::Bytes, 5e3..5e6) => (1e3, "size (kB)"),
+        (Unit::Bytes, _) => (1e6, "size (MB)"),
+    };
+    Axis::linear(0.0, highest, steps, |value| (value / size).to_string()).titled(title)
 }
 
 /// Throughput and latency of the runs of one fault. All rows have the same axes, and the fault begins at 0.
 pub(super) fn over_time(comparison: &Comparison, runs: &[&MeasuredRun]) -> Markup {
     let buckets = || runs.iter().flat_map(|run| &run.measurement.curve.buckets);
     let times = || buckets().map(|bucket| bucket.at);
-    let x = Axis::linear(times().fold(0.0, f64::min), times().fold(0.0, f64::max), 8.0, |time| {
-        format!("{time} s")
-    });
+    let x =
+        Axis::linear(times().fold(0.0, f64::min), times().fold(0.0, f64::max), 8.0, |time| time.to_string())
+            .titled("time since the fault (s)");
     let fastest = buckets().map(|bucket| bucket.rate).fold(0.0, f64::max);
     // Cap the axis, or the burst after an outage would flatten the rest of the curve.
     let cap = |run: &&MeasuredRun| {
@@ -36,8 +48,8 @@ pub(super) fn over_time(comparison: &Comparison, runs: &[&MeasuredRun]) -> Marku
     let fastest = runs.iter().map(cap).fold(0.0, f64::max).min(fastest);
     let slowest = buckets().filter_map(|bucket| bucket.due).map(|latency| latency.value).fold(0.0, f64::max);
     let axes = [
-        Axis::linear(0.0, fastest, 4.0, tick(&Metric::Throughput.quantity())),
-        Axis::logarithmic(slowest, tick(&Metric::P99.quantity())),
+        axis_of(&Metric::Throughput.quantity(), fastest, 4.0),
+        Axis::logarithmic(slowest, |latency| latency.to_string()).titled("latency (ms)"),
     ];
     let charts = axes.map(|y| Chart { width: 510.0, height: 112.0, x: x.clone(), y });
     html! {

@@ -25,6 +25,7 @@ fn comparison(systems: &[(&str, f64)]) -> Comparison {
             system: system.to_owned(),
             workload: "set".to_owned(),
             value: None,
+            varied: Vec::new(),
             fault: "kill one".to_owned(),
             rate: 10,
             options: BTreeMap::new(),
@@ -43,6 +44,8 @@ fn comparison(systems: &[(&str, f64)]) -> Comparison {
         varied: None,
         planned: runs.len() as u64,
         runs,
+        searches: Vec::new(),
+        limits: Vec::new(),
         baseline: None,
     }
 }

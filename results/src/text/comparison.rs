@@ -8,7 +8,7 @@ use super::csv;
 use crate::model::comparison::contrast::Contrast;
 use crate::model::comparison::rows::interval;
 use crate::model::comparison::summary::{Cell, Summary, verdict};
-use crate::model::comparison::{Comparison, MeasuredRun};
+use crate::model::comparison::{Comparison, MeasuredRun, Search};
 use crate::model::measurement::{Reading, joined};
 use crate::text::terminal::{Align, Table, wrap};
 use crate::text::{describe, markdown};
@@ -23,7 +23,7 @@ impl Comparison {
     /// tables.
     pub fn for_terminal(&self, width: usize) -> String {
         let paragraph = |text: &str| wrap(text, width).join("\n");
-        let answer: Vec<String> = self.answer().iter().map(|line| paragraph(line)).collect();
+        let mut answer: Vec<String> = self.answer().iter().map(|line| paragraph(line)).collect();
         let changes = self.changed_figures(|heading, rows| {
             let mut table = Table::new(&CHANGE_COLUMNS.map(|name| (name, Align::Left)));
             for cells in rows {
@@ -31,6 +31,11 @@ impl Comparison {
             }
             format!("{}\n{}", paragraph(heading), table.render(width))
         });
+        // A command must stay on one line, so that it can be copied.
+        let again = |(_, search): (String, &Search)| {
+            format!("  again   {}", describe::clean(&search.command, usize::MAX))
+        };
+        answer.extend(self.repeats().into_iter().map(again));
         self.text(answer.join("\n"), changes, paragraph, |summary| {
             let fits = |columns: Range<usize>| {
                 table(summary, columns, width)
@@ -56,6 +61,8 @@ impl Comparison {
         let line = |cells: &[String]| row("|", cells, |cell| format!(" {cell} |")).concat();
         let mut answer = vec![format!("## {}: compare {}", self.status().1, escaped(&self.title()))];
         answer.extend(self.answer().iter().map(|line| format!("**{}**", escaped(line))));
+        let again = |(_, search): (String, &Search)| format!("Again: {}", markdown::text(&search.command));
+        answer.extend(self.repeats().into_iter().map(again));
         let changes = self.changed_figures(|heading, rows| {
             let head = [CHANGE_COLUMNS, ["---"; 4]].map(|cells| cells.map(str::to_owned));
             let lines: Vec<String> =
@@ -70,6 +77,7 @@ impl Comparison {
             let mut lines = vec![
                 row(&escaped(&summary.title), &summary.columns, |(name, _)| markdown::text(name)),
                 row("---", &summary.columns, |_| "---".to_owned()),
+                row(&summary.correctness.0, &summary.correctness.1, cell),
                 row("version", &summary.columns, |(_, runs)| markdown::text(&runs[0].system_version)),
                 row("runs", &summary.columns, |(_, runs)| escaped(&verdict(runs).1)),
             ];
@@ -97,8 +105,9 @@ impl Comparison {
         let summary = self.summary();
         let mut parts = vec![answer];
         parts.extend(changes);
-        parts.extend(self.baseline_remarks().iter().chain(&self.remarks()).map(|remark| paragraph(remark)));
+        parts.extend(self.caveat().map(|caveat| paragraph(&caveat)));
         parts.push(table(&summary));
+        parts.extend(self.remarks().iter().map(|remark| paragraph(remark)));
         parts.extend(once(&self.setup).chain(&summary.footnotes).map(|footnote| paragraph(footnote)));
         parts.join("\n\n")
     }
@@ -118,12 +127,16 @@ impl Comparison {
         let keys: Vec<String> = self.quantities().into_iter().map(|quantity| quantity.key).collect();
         let labels: BTreeSet<&String> = self.runs.iter().flat_map(|run| run.labels.keys()).collect();
         let changes = self.changes();
+        let first = "system,system_version,workload,value,fault,rate,seed,valid,complete,starved";
+        // A varied rate has a column anyway.
+        let is_new = |(name, _): &&(String, String)| first.split(',').all(|other| other != name);
         let line = |run: &MeasuredRun| {
             let MeasuredRun { condition, system_version, seed, valid, complete, starved, readings, .. } = run;
             let value = condition.value.clone().unwrap_or_default();
             let texts = [&condition.system, system_version, &condition.workload, &value, &condition.fault];
             let mut cells = texts.map(|text| csv::text(text)).to_vec();
             cells.push(format!("{},{seed},{valid},{complete},{starved}", condition.rate));
+            cells.extend(condition.varied.iter().filter(is_new).map(|(_, value)| csv::text(value)));
             let numbers = keys.iter().map(|key| readings.get(key).map(|reading| reading.value.to_string()));
             let words = labels.iter().map(|name| run.labels.get(*name).map(|text| csv::text(text)));
             cells.extend(numbers.chain(words).map(Option::unwrap_or_default));
@@ -135,8 +148,10 @@ impl Comparison {
             cells.push(bounds.map(|(key, _)| key.as_str()).collect::<Vec<_>>().join(" "));
             cells.join(",") + "\n"
         };
-        let first = "system,system_version,workload,value,fault,rate,seed,valid,complete,starved";
-        let mut head = row(first, &keys, String::clone);
+        let mut head = vec![first.to_owned()];
+        let varied = self.runs.first().map_or_default(|run| &run.condition.varied[..]);
+        head.extend(varied.iter().filter(is_new).map(|(name, _)| joined(name, "_")));
+        head.extend(keys.iter().cloned());
         head.extend(labels.iter().map(|name| joined(name, "_")));
         if self.baseline.is_some() {
             head.extend(keys.iter().flat_map(|key| [format!("{key}_baseline"), format!("{key}_change")]));
@@ -201,6 +216,8 @@ fn table(summary: &Summary<'_>, columns: Range<usize>, width: usize) -> Table {
     let names =
         row(&describe::clean(title, usize::MAX), shown, |(name, _)| describe::clean(name, usize::MAX));
     let mut table = Table::new(&names.iter().map(|name| (name.as_str(), Align::Left)).collect::<Vec<_>>());
+    let (name, cells) = &summary.correctness;
+    table.row(row(name, &cells[columns.clone()], |cell| cell.median.clone()));
     table.row(row("runs", shown, |(_, runs)| verdict(runs).1));
     if let Some(nodes) = summary.nodes() {
         table.row(row("nodes", &nodes[columns.clone()], String::clone));

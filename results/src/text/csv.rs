@@ -2,10 +2,14 @@
 
 use super::describe;
 
-/// A text as a field of CSV. A spreadsheet runs a text that begins like a formula, even in quotes, unless an
-/// apostrophe comes first.
+/// A text for people as a field, without control characters and secrets.
 pub(crate) fn text(text: &str) -> String {
-    let text = describe::clean(text, usize::MAX);
+    whole(&describe::clean(text, usize::MAX))
+}
+
+/// A text as a field. A spreadsheet runs a text that begins like a formula, even in quotes, unless an
+/// apostrophe comes first.
+pub(crate) fn whole(text: &str) -> String {
     let is_formula = text.trim_start().starts_with(['=', '+', '-', '@']) && text.parse::<f64>().is_err();
     format!("\"{}{}\"", if is_formula { "'" } else { "" }, text.replace('"', "\"\""))
 }

@@ -27,7 +27,7 @@ pub fn report(row: &Row<'_>) -> String {
 
 /// The first line of the finding of a system. Further lines are excerpts of a log.
 pub fn finding(row: &Row<'_>) -> String {
-    describe::clean(row.finding(), 400)
+    describe::clean(row.finding().lines().next().unwrap_or_default(), 400)
 }
 
 /// The table as CSV.

@@ -250,23 +250,34 @@ fn problem(kind: &str, message: &str, text: &str) -> Problem {
     Problem { kind: kind.to_owned(), message: message.to_owned(), text: text.to_owned() }
 }
 
-/// The XML for a comparison: a case for each run, and one that only carries the answer.
+/// The XML for a comparison: a case for each search, relative limit and run, and one that only carries the answer.
 pub fn render_comparison(comparison: &Comparison, duration: Duration) -> String {
     let answer = comparison.answer().join("\n");
     let mut figures = case("figures", Outcome::Success);
     figures.system_out = Some(xml(&answer));
     let mut cases = vec![figures];
-    for run in &comparison.runs {
-        let again = repeat(&run.command) + "\n";
-        let problem = |kind| problem(kind, &run.summary, &format!("{}\n{again}", run.summary));
-        let outcome = match run.validity() {
+    let mut add = |column: &str, name: &str, valid: Validity, summary: &str, command: &str| {
+        let again = repeat(command) + "\n";
+        let problem = |kind| problem(kind, summary, &format!("{summary}\n{again}"));
+        let outcome = match valid {
             Validity::Valid => Outcome::Success,
             Validity::Unknown => Outcome::Error(problem("unknown")),
             Validity::Invalid => Outcome::Failure(problem("invalid")),
         };
-        let mut case = case(&format!("{}, seed {}", run.condition.fault, run.seed), outcome);
-        case.set_classname(xml(&comparison.subject(&run.condition))).set_system_out(xml(&again));
+        let mut case = case(name, outcome);
+        case.set_classname(xml(column)).set_system_out(xml(&again));
         cases.push(case);
+    };
+    for (column, search) in comparison.named_searches() {
+        add(&column, "search", search.valid, &search.summary, &search.command);
+    }
+    for gate in comparison.gates() {
+        let name = format!("{}, {}", gate.fault, gate.limit);
+        add(&gate.column, &name, gate.valid, &gate.summary, &comparison.command);
+    }
+    for run in &comparison.runs {
+        let name = format!("{}, seed {}", run.condition.fault, run.seed);
+        add(&comparison.subject(&run.condition), &name, run.validity(), &run.summary, &run.command);
     }
     let missing = comparison.planned.saturating_sub(comparison.runs.len() as u64);
     if missing > 0 {

@@ -10,4 +10,5 @@ pub mod grades;
 #[cfg(feature = "junit")]
 pub mod junit;
 pub mod markdown;
+pub mod operations;
 pub mod terminal;

@@ -62,9 +62,11 @@ impl Balanced {
         let (pairs, rng) = (cluster.balancers.len() * cluster.backends.len(), &mut *context.rng);
         if self.weights.len() < pairs {
             self.weights.push(Weight::Unknown);
-            return cluster.configure(self.weights.len() - 1, rng.random_range(1..=4));
+            let weight = if cluster.keeps_routes { 1 } else { rng.random_range(1..=4) };
+            return cluster.configure(self.weights.len() - 1, weight);
         }
-        if context.now >= *self.next_change.get_or_insert(context.now + RECONFIGURE) {
+        if !cluster.keeps_routes && context.now >= *self.next_change.get_or_insert(context.now + RECONFIGURE)
+        {
             self.next_change = None;
             let pair = rng.random_range(0..pairs);
             // The first backend is never drained, so one is always left.

@@ -39,6 +39,16 @@ impl Rules {
         Rules { stable: stable.to_vec(), canary: canary.to_vec(), ..Rules::default() }
     }
 
+    /// The next rules if all instances must keep getting calls: a canary appears, or is promoted.
+    fn with_equal_shares(&self, backends: &[NodeId]) -> Rules {
+        if self.canary.is_empty() {
+            let rules = Rules::initial(backends);
+            Rules { percent: (100 * rules.canary.len() / backends.len()) as u64, ..rules }
+        } else {
+            Rules { stable: backends.to_vec(), ..Rules::default() }
+        }
+    }
+
     fn request(&self, revision: u64) -> Invocation {
         let Rules { stable, canary, percent, denied } = self;
         let value = json!({"revision": revision, "stable": stable, "canary": canary, "percent": percent, "denied": denied});
@@ -122,7 +132,11 @@ impl Meshed {
             self.next_request = None;
             if now >= self.next_change {
                 let mut rules = self.rules.take().unwrap_or_else(|| Rules::initial(&cluster.backends));
-                (0..rng.random_range(1..=3)).for_each(|_| rules.change(cluster, rng));
+                if cluster.keeps_routes {
+                    rules = rules.with_equal_shares(&cluster.backends);
+                } else {
+                    (0..rng.random_range(1..=3)).for_each(|_| rules.change(cluster, rng));
+                }
                 // Some revisions are replaced while they are still on their way.
                 self.next_change = if rng.random_ratio(1, 5) { now } else { now + ROLLOUT_TIMEOUT };
                 self.hold = LONGEST_HOLD.mul_f64(rng.random());

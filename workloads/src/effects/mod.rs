@@ -53,6 +53,8 @@ enum Calls {
 /// The state that all kinds of calls need, such as the nodes of each role.
 #[derive(Debug)]
 struct Cluster {
+    /// See [`Workload::keep_routes`].
+    keeps_routes: bool,
     balancers: Vec<NodeId>,
     callers: Vec<NodeId>,
     backends: Vec<NodeId>,
@@ -210,7 +212,8 @@ impl Effects {
 
     fn of(calls: Calls) -> Box<dyn Workload> {
         let one = || NodeId::first(1);
-        let cluster = Cluster { balancers: one(), callers: one(), backends: one(), last_id: 0 };
+        let cluster =
+            Cluster { keeps_routes: false, balancers: one(), callers: one(), backends: one(), last_id: 0 };
         Box::new(Effects { calls, cluster, cursors: vec![0], is_closing: false })
     }
 }
@@ -248,6 +251,10 @@ impl Generator<Invocation> for Effects {
 }
 
 impl Workload for Effects {
+    fn keep_routes(&mut self) {
+        self.cluster.keeps_routes = true;
+    }
+
     fn request(&self, invocation: &Invocation) -> Request {
         let field = |name| (name, invocation.value[name].clone());
         match &*invocation.f {

@@ -125,6 +125,8 @@ impl Experiment {
         } else {
             self.arguments()
         };
+        // The search for bugs changes no figure.
+        words.extend(["--search".to_owned(), "0s".to_owned()]);
         words.extend_from_slice(&arguments.flags);
         let run = runs::command(binary, "compare", &words, out)?;
         ensure!((0..=2).contains(&run.exit), "exit code {}: {}", run.exit, run.log);

@@ -1,10 +1,13 @@
 //! `rashomon convert`: writes a recorded history in another format.
 
 use std::io;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 use clap::Args;
 use rashomon_checkers::formats::{Format, convert};
+use rashomon_results::RunFolder;
+use rashomon_results::operations::{self, RunContext};
+use rashomon_verdict::{Facts, Record};
 
 use crate::exit::{CommandError, Exit};
 use crate::input::history::{self, Content, InputFailure, Source};
@@ -21,13 +24,15 @@ use crate::output::progress;
 Examples:
   rashomon convert runs/latest --to jepsen-edn --out history.edn
   rashomon convert store/latest/history.edn --to jsonl --out history.jsonl
+  rashomon convert runs/latest --to csv --out operations.csv
   rashomon convert history.json --to jepsen-edn | less")]
 pub(crate) struct ConvertArguments {
     /// The history; `-` is standard input. The folder of a run means its history.
     pub(crate) file: PathBuf,
-    /// The format to write: jsonl, jepsen-edn, or plume for transactions over registers.
+    /// The format to write: jsonl, jepsen-edn, plume for transactions over registers, or csv for a table
+    /// with one row for each operation.
     #[arg(long, value_name = "FORMAT", value_parser = written_format)]
-    pub(crate) to: Format,
+    to: Target,
     /// The file to write [default: standard output].
     #[arg(long, short = 'o', value_name = "FILE")]
     pub(crate) out: Option<PathBuf>,
@@ -36,13 +41,31 @@ pub(crate) struct ConvertArguments {
     pub(crate) format: Option<Format>,
 }
 
+/// What a history becomes.
+#[derive(Clone, Copy, Debug)]
+enum Target {
+    History(Format),
+    /// A table, which Rashomon does not read again.
+    Csv,
+}
+
 /// Parses the value of `--to`, and rejects formats that Rashomon can only read.
-fn written_format(name: &str) -> Result<Format, String> {
-    let written = || Format::ALL.into_iter().filter(|format| format.can_write());
-    written().find(|format| format.name() == name).ok_or_else(|| {
-        let names: Vec<_> = written().map(Format::name).collect();
+fn written_format(name: &str) -> Result<Target, String> {
+    let histories = Format::ALL.into_iter().filter(|format| format.can_write());
+    let targets: Vec<(&str, Target)> = histories
+        .map(|format| (format.name(), Target::History(format)))
+        .chain([("csv", Target::Csv)])
+        .collect();
+    targets.iter().find(|(other, _)| *other == name).map(|(_, target)| *target).ok_or_else(|| {
+        let names: Vec<&str> = targets.iter().map(|(name, _)| *name).collect();
         format!("`{name}` is not a format that can be written; these are {}", names.join(", "))
     })
+}
+
+/// What the run in this folder has observed. `None` if it has not stored that.
+fn record_of(run: &Path) -> Result<Option<Record>, CommandError> {
+    let facts = RunFolder::open(run).and_then(|folder| folder.facts::<Facts>());
+    Ok(facts.map_err(|error| CommandError::usage(&error))?.map(|facts| facts.record))
 }
 
 pub(crate) fn run(arguments: &ConvertArguments) -> Result<Exit, CommandError> {
@@ -63,8 +86,22 @@ pub(crate) fn run(arguments: &ConvertArguments) -> Result<Exit, CommandError> {
         .and_then(|content| history::read(&content, arguments.format, usize::MAX, &bar));
     bar.finish_and_clear();
     let recording = reading.map_err(|failure| failure.of(source))?.unlimited();
-    match convert(&recording, arguments.to, &mut output) {
-        Ok((_, notes)) => {
+    let written = match arguments.to {
+        Target::History(format) => convert(&recording, format, &mut output).map(|(_, notes)| notes),
+        Target::Csv => {
+            let record = if let Source::Run(run) = source { record_of(run)? } else { None };
+            let context = record.as_ref().map(|record| RunContext {
+                due: &record.due,
+                final_reads: &record.final_reads,
+                measurement: record.measurement.as_deref(),
+            });
+            let notes =
+                (!recording.has_times).then(|| "the file has no times, so positions replace them".to_owned());
+            operations::write(&recording.history, context, &mut output).map(|()| Vec::from_iter(notes))
+        }
+    };
+    match written {
+        Ok(notes) => {
             output.finish(Ok(()))?;
             for note in recording.notes.iter().chain(&notes) {
                 errln!("note: {note}");

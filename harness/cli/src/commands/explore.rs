@@ -117,16 +117,21 @@ pub(crate) fn run(arguments: &ExploreArguments) -> Result<Exit, CommandError> {
     let has_seeds = |system: &usize| !selection.is_several() || members[*system].seeds.runs() != Some(0);
     let waiting: Vec<usize> = (0..members.len()).filter(has_seeds).collect();
     let lanes = driver.jobs().min(waiting.len()).max(1);
+    let part_of_rest = |systems_left: usize| {
+        let turns = u32::try_from(systems_left.div_ceil(lanes)).unwrap_or(u32::MAX).max(1);
+        Some(driver.shared.budget.left().filter(|_| selection.is_several())? / turns)
+    };
+    // Time that one system leaves does not go to the later ones, which would then be searched harder.
+    let equal_part = part_of_rest(waiting.len());
     let share = |systems_left: usize| {
-        let turns = u32::try_from(systems_left.div_ceil(lanes)).unwrap_or(u32::MAX);
-        match driver.shared.budget.left() {
-            Some(left) if selection.is_several() => TimeBudget::start(left / turns),
-            Some(_) | None => driver.shared.budget.clone(),
-        }
+        part_of_rest(systems_left)
+            .min(equal_part)
+            .map_or_else(|| driver.shared.budget.clone(), TimeBudget::start)
     };
     for system in &waiting {
         let reason = share(waiting.len()).check_run(&members[*system].first);
-        let each = if selection.is_several() { ", for each system in turn" } else { "" };
+        let each = selection.is_several().then(|| format!(", for each of {} systems in turn", waiting.len()));
+        let each = each.unwrap_or_default();
         reason.map_err(|reason| CommandError::usage(&format!("{reason}{each}")))?;
     }
 
@@ -176,12 +181,8 @@ impl PlanRunner for Explore<'_> {
     }
 
     fn run(&self, plan: &Plan, link: &SearchRun) -> Result<FinishedRun, RunError> {
-        // The seed alone does not determine the workload, which also depends on the run's position in the
-        // search. So the command that repeats the run must name it.
-        let mut flags = self.member().flags.clone();
-        flags.fields.workload = Some(plan.workload.clone());
         self.log(plan, &describe(plan));
-        let command = plan::command("explore", plan, &flags).with_flag("--seeds", 1);
+        let command = self.member().command_of_search_run(plan);
         let is_named = || self.selection.is_several() || link.has_overlapped();
         let observer = &mut self.view.trial_lines(&self.name(plan), plan, is_named);
         let settings = Settings { search: Some(link.clone()), ..self.driver.settings(plan, &command) };

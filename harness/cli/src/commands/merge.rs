@@ -93,6 +93,7 @@ fn check_folder(out: &Path) -> Result<(), CommandError> {
 fn write(merged: &Suite, out: &Path) -> Result<PathBuf, StoreError> {
     fs::create_dir_all(out).map_err(StoreError::io(out, "making the folder of runs"))?;
     merged.write(&out.join(SUITE))?;
+    merged.write_grades_beside(&out.join(SUITE))?;
     document::write_whole(&out.join(JUNIT), junit::render_suite(merged).as_bytes())?;
     document::write_whole(&out.join(SUMMARY), markdown::render(merged).as_bytes())?;
     index::write(out)

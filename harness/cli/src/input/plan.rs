@@ -41,6 +41,10 @@ pub(crate) fn read(
         conceal_settings(&mut file.settings);
     }
     let mut flags = arguments.fields.clone();
+    if let Some(limit) = flags.measure.unwrap_or_default().take_relative_limits().first() {
+        let reason = "a relative limit needs `compare` with a --baseline".to_owned();
+        return Err(wrong(&format!("--{}", limit.name), reason));
+    }
     flags.stretch |= environment == Environment::Processes && stretches_by_default();
     let system = flags.system.as_deref().or_else(|| file.as_ref()?.0.system.as_deref());
     let is_program = system.is_some_and(registry::is_program);

@@ -11,7 +11,7 @@ use crate::input::flags::PlanArguments;
 use crate::input::plan;
 
 /// Which systems to test, and what to compare them with.
-#[derive(Debug, Args)]
+#[derive(Debug, Default, Args)]
 pub(crate) struct SuiteArguments {
     /// More systems or files. A family, such as `consensus`, stands for its systems.
     ///

@@ -79,7 +79,7 @@ pub(crate) struct Member {
 }
 
 impl Member {
-    pub(super) fn new(
+    pub(crate) fn new(
         series: &SeriesFlags<'_>,
         flags: PlanArguments,
         shard: Shard,
@@ -135,6 +135,14 @@ impl Member {
         let command = if self.request.is_some() { plan::command } else { plan::command_as_given };
         let replay = series.replay.map(|run| plan::resolved(run).display().to_string());
         command(series.verb.name(), plan, &self.flags).with_each("--replay", replay)
+    }
+
+    /// The command for one run of a search. The seed alone does not determine the workload, which also
+    /// depends on the run's position in the search. So the command must name it.
+    pub(crate) fn command_of_search_run(&self, plan: &Plan) -> CommandLine {
+        let mut flags = self.flags.clone();
+        flags.fields.workload = Some(plan.workload.clone());
+        plan::command("explore", plan, &flags).with_flag("--seeds", 1)
     }
 
     /// The command for the runs of all shards.

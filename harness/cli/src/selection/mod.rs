@@ -138,21 +138,15 @@ impl<'a> Selection<'a> {
         Some(plan.system.flaw.filter(|_| self.is_several())?.anomalies)
     }
 
-    /// Runs a plan with real processes. An expected anomaly does not end the run, so it hides no other.
+    /// Runs a plan with real processes.
     pub(crate) fn run_live(
         &self,
         plan: &Plan,
-        mut settings: Settings,
+        settings: Settings,
         observer: &mut dyn Observer,
         interrupted: &AtomicBool,
     ) -> Result<FinishedRun, RunError> {
-        let expected = self.expected(plan);
-        settings.full_length |= expected.is_some();
-        let mut run = rashomon_run::live(plan, &settings, observer, interrupted)?;
-        if let Some(expected) = expected {
-            run.verdict = run.verdict.expecting(expected);
-        }
-        Ok(run)
+        run_expecting(plan, settings, self.expected(plan), observer, interrupted)
     }
 
     /// The name of the suite.
@@ -206,6 +200,22 @@ impl<'a> Selection<'a> {
         }
         suite
     }
+}
+
+/// Runs a plan with real processes. An `expected` anomaly does not end the run, so it hides no other.
+pub(crate) fn run_expecting(
+    plan: &Plan,
+    mut settings: Settings,
+    expected: Option<&[&str]>,
+    observer: &mut dyn Observer,
+    interrupted: &AtomicBool,
+) -> Result<FinishedRun, RunError> {
+    settings.full_length |= expected.is_some();
+    let mut run = rashomon_run::live(plan, &settings, observer, interrupted)?;
+    if let Some(expected) = expected {
+        run.verdict = run.verdict.expecting(expected);
+    }
+    Ok(run)
 }
 
 /// Whether several clusters of this plan may run at once if the user has not given `--jobs`. They may not if

@@ -9,7 +9,7 @@ fn compare(arguments: &str) -> (i32, Vec<Value>, String) {
     let exactly = |time| json!({ "at-least": time, "at-most": time });
     let plan = json!({ "version": 1, "rate": 100, "simulation": { "timing": { "client": exactly("10ms"), "boot": exactly("700ms") } } });
     std::fs::write(folder.path().join("plan.json"), plan.to_string()).unwrap();
-    let arguments = format!("compare {arguments} --sim --json --plan plan.json");
+    let arguments = format!("compare {arguments} --sim --search 0s --json --plan plan.json");
     let output = crate::support::command(&folder, &arguments).output().unwrap();
     let comparison: Value = serde_json::from_slice(&output.stdout).unwrap_or_default();
     let runs = comparison["runs"].as_array().cloned().unwrap_or_default();
@@ -146,7 +146,7 @@ fn a_budget_ends_with_a_seed_that_every_column_has_run() {
 #[test]
 fn a_partition_shows_the_outage_of_the_majority() {
     let folder = tempfile::tempdir().unwrap();
-    let compare = "compare raft --sim --nemesis partition --rate 20 --seeds 1 --max-outage 100ms";
+    let compare = "compare raft --sim --nemesis partition --rate 20 --seeds 1 --search 0s --max-outage 100ms";
     for (target, code) in [("follower", 0), ("leader", 1)] {
         crate::support::run(&folder, &format!("{compare} --target {target}")).exits(code);
     }
@@ -192,7 +192,8 @@ fn damage_beyond_the_promises_is_a_figure_and_no_bug() {
 fn the_table_says_how_its_columns_differ() {
     let folder = tempfile::tempdir().unwrap();
     let compare = |arguments: &str| {
-        let ended = crate::support::run(&folder, &format!("compare {arguments} --sim --rate 20 -t 3s"));
+        let ended =
+            crate::support::run(&folder, &format!("compare {arguments} --sim --search 0s --rate 20 -t 3s"));
         ended.exits(0).stdout.split_whitespace().collect::<Vec<_>>().join(" ")
     };
     assert!(compare("raft ceph --nemesis none").contains("`nodes` is 5 for raft, 10 for ceph"));
@@ -215,13 +216,13 @@ fn the_answer_comes_first_and_names_a_leader_that_serves_no_client() {
     let folder = tempfile::tempdir().unwrap();
     let compare = |arguments: &str| {
         let short = "--sim --nemesis kill --rate 50 --steady-time 500ms --fault-time 2s";
-        let ended = crate::support::run(&folder, &format!("compare {arguments} {short}"));
+        let ended = crate::support::run(&folder, &format!("compare {arguments} {short} --search 0s"));
         ended.exits(0).stdout.split_whitespace().collect::<Vec<_>>().join(" ")
     };
     let text = compare("raft zab --seeds 5");
     let first = text.split(". ").next().unwrap();
     assert!(first.contains("for zab against") && first.ends_with("more than the spread of 5 runs"), "{text}");
-    let partition = "compare raft dynamo --sim --nemesis partition --rate 50 --seeds 5 --json";
+    let partition = "compare raft dynamo --sim --nemesis partition --rate 50 --seeds 5 --search 0s --json";
     crate::support::run(&folder, partition).prints("But share of stale reads is");
     let text = compare("raft primary_backup ceph");
     for part in [
@@ -238,8 +239,7 @@ fn the_answer_comes_first_and_names_a_leader_that_serves_no_client() {
 #[test]
 fn a_time_in_doubt_that_has_ended_is_no_lower_bound() {
     // With the usual delays, the last reply of a run is faster than its decision.
-    let arguments =
-        "compare two_phase_commit --sim --nemesis kill --fault-time 1s --rate 100 --seeds 3 --json";
+    let arguments = "compare two_phase_commit --sim --nemesis kill --fault-time 1s --rate 100 --seeds 3 --search 0s --json";
     let comparison: Value = crate::support::run(tempfile::tempdir().unwrap(), arguments).exits(0).json();
     for seed in 0..3 {
         assert_within(&comparison["runs"][seed], "longest_time_in_doubt_ms", 0.0, 1500.0);

@@ -4,7 +4,8 @@ use std::fs::{self, read_to_string};
 
 use crate::support::{Ended, run};
 
-const NIGHT: &str = "compare raft --sim --nemesis kill --rate 50 --steady-time 1s --fault-time 2s";
+const NIGHT: &str =
+    "compare raft --sim --search 0s --nemesis kill --rate 50 --steady-time 1s --fault-time 2s";
 const SLOWER: &str = "--set election-min=600 --set election-max=1200";
 const BUG: &str = "--bug leader-counts-twice";
 
@@ -62,11 +63,12 @@ fn findings_are_followed_and_never_change_the_verdict() {
 fn an_artifact_without_links_gives_its_newest_related_comparison() {
     let folder = tempfile::tempdir().unwrap();
     for rate in [20, 30] {
-        run(&folder, &format!("compare raft --sim --nemesis kill,pause -t 3s --rate {rate}")).exits(0);
+        run(&folder, &format!("compare raft --sim --nemesis kill,pause --search 0s -t 3s --rate {rate}"))
+            .exits(0);
     }
-    run(&folder, "compare echo --sim --nemesis none -t 1s --rate 20").exits(0);
+    run(&folder, "compare echo --sim --nemesis none --search 0s -t 1s --rate 20").exits(0);
     fs::remove_file(folder.path().join("runs/latest")).unwrap();
-    run(&folder, "compare raft --sim --nemesis kill -t 3s --rate 40 --baseline runs")
+    run(&folder, "compare raft --sim --nemesis kill --search 0s -t 3s --rate 40 --baseline runs")
         .exits(0)
         .prints("rate 30 → 40")
         .prints("only in the baseline: raft (pause leader)");
@@ -98,4 +100,22 @@ fn a_bad_baseline_is_refused_before_the_first_run() {
     refused("compare raft --sim --nemesis pause --baseline good", "this one has raft (pause leader)");
     refused("compare raft --nemesis kill --baseline good", "only one of the two has --sim");
     refused(&format!("{NIGHT} --vary nodes=3,5 --baseline good"), "this one varies nodes");
+}
+
+#[test]
+fn a_relative_limit_is_a_gate() {
+    let folder = tempfile::tempdir().unwrap();
+    let night = |flags: &str| run(&folder, &format!("{NIGHT} {flags}"));
+    let gate = |flags: &str| night(&format!("--baseline main --max-outage +20% --junit junit.xml {flags}"));
+    night("--seeds 5 --out main").exits(0);
+    gate("--seeds 5").exits(0).prints("within the limit of +20%");
+    begins_with(&gate(&format!("--seeds 2 {SLOWER}")).exits(2), &["UNKNOWN", "need --seeds 5"]);
+    begins_with(
+        &gate(&format!("--seeds 5 {SLOWER}")).exits(1),
+        &["INVALID", "clearly above the limit of +20%"],
+    );
+    assert!(read_to_string(folder.path().join("junit.xml")).unwrap().contains("kill leader, max-outage"));
+    night("--max-outage +20%").exits(254).logs("needs `compare` with a --baseline");
+    run(&folder, "sim raft --max-p99 +20%").exits(254).logs("needs `compare` with a --baseline");
+    night("--baseline main --max-outage 20%").exits(254).logs("such as +20%");
 }

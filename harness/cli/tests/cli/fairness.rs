@@ -21,7 +21,7 @@ fn json(folder: &Path, arguments: &str) -> Value {
 }
 
 fn compare(arguments: &str) -> Value {
-    json(tempfile::tempdir().unwrap().path(), &format!("compare {arguments} --sim"))
+    json(tempfile::tempdir().unwrap().path(), &format!("compare {arguments} --sim --search 0s"))
 }
 
 fn list(value: &Value) -> &[Value] {
@@ -39,7 +39,7 @@ fn a_system_compared_with_itself_has_no_winner() {
     for info in systems() {
         let folder = tempfile::tempdir().unwrap();
         let twice = "--steady-time 500ms --vary fault-time=1s,1000ms --seeds 5 --sim";
-        json(folder.path(), &format!("compare {} {FAULT} {twice}", info.name));
+        json(folder.path(), &format!("compare {} {FAULT} {twice} --search 0s", info.name));
         let text = std::fs::read_to_string(folder.path().join("runs/latest/comparison.md")).unwrap();
         let table: String = text.lines().filter(|line| line.starts_with('|')).collect();
         assert!(table.contains('≈') && !table.contains(['↑', '↓']), "{text}");
@@ -67,8 +67,10 @@ fn a_bug_changes_nothing_but_itself() {
         let folder = tempfile::tempdir().unwrap();
         let bugs = info.bugs.iter().map(|bug| bug.name).collect::<Vec<_>>().join(",");
         let steady = "--nemesis none --steady-time 1s --rate 20 --sim";
-        let comparison =
-            json(folder.path(), &format!("compare {} {steady} --vary bug=none,{bugs}", info.name));
+        let comparison = json(
+            folder.path(),
+            &format!("compare {} {steady} --search 0s --vary bug=none,{bugs}", info.name),
+        );
         let (correct, with_bugs) = list(&comparison["runs"]).split_first().unwrap();
         let history = |run: &Value| {
             let report = folder.path().join("runs/latest").join(run["report"].as_str().unwrap());

@@ -14,7 +14,10 @@ fn json(folder: &Path, arguments: &str) -> Value {
 }
 
 fn compare(folder: &Path, arguments: &str) -> Vec<Value> {
-    json(folder, &format!("compare {arguments} --sim --rate 50"))["runs"].as_array().unwrap().clone()
+    json(folder, &format!("compare {arguments} --sim --search 0s --rate 50"))["runs"]
+        .as_array()
+        .unwrap()
+        .clone()
 }
 
 fn figure(run: &Value, key: &str) -> Option<f64> {

@@ -87,7 +87,7 @@ fn runs_on_the_same_hosts_do_not_overlap() {
 
 #[test]
 fn a_comparison_names_the_faults_that_were_not_possible() {
-    let command = "compare files.toml --fabric loopback --nemesis-interval 300ms --time-limit 1s --rate 20 \
+    let command = "compare files.toml --search 0s --fabric loopback --nemesis-interval 300ms --time-limit 1s --rate 20 \
                    --concurrency 1 --seeds 1 --json";
     let folder = system(NODE);
     run(&folder, command).prints("Not possible: partition");

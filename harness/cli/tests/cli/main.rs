@@ -13,6 +13,7 @@ mod check_files;
 mod commands;
 mod compare;
 mod compare_nights;
+mod compare_search;
 mod crash_reports;
 mod embedded;
 mod events;

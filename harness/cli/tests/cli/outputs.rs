@@ -30,7 +30,7 @@ fn read(folder: impl AsRef<Path>, file: &str) -> String {
 
 #[test]
 fn a_file_of_the_user_in_the_folder_of_results_is_refused_before_the_run() {
-    let compare = "compare echo --sim --nemesis none";
+    let compare = "compare echo --sim --search 0s --nemesis none";
     for (arguments, file) in [
         (SIM, "index.html"),
         (SIM, "latest"),

@@ -157,7 +157,7 @@ fn a_script_with_a_key_is_not_copied() {
 fn a_comparison_a_shell_and_a_program_for_maelstrom_show_no_secret() {
     let folder = folder("echo \"using $1\"", "settings.password = 'test'");
     let flags = "--fabric loopback --nemesis none --steady-time 300ms --rate 50";
-    let compare = format!("compare store.toml {flags} --vary password={PASSWORD},{TOKEN}");
+    let compare = format!("compare store.toml {flags} --search 0s --vary password={PASSWORD},{TOKEN}");
     run_without(&[PASSWORD, TOKEN], &mut command(&folder, &compare)).prints("{env.RASHOMON_SET_PASSWORD_2}");
 
     let mut shell =

@@ -10,7 +10,7 @@ use rashomon_core::{
     Instrumentation, Link, NodeId, Point, Reason, SilentConnection, Supervision, TestCommand, TestFailure,
     Usage, UserTests, World, WorldError, excerpt,
 };
-use rashomon_linux::usage::{cpu_time, peak_memory};
+use rashomon_linux::usage::{cpu_time, memory_of_group, syncs_implicitly};
 use rashomon_process::lifecycle::ProcessState;
 use rashomon_process::sockets::may_listen;
 use rashomon_process::{doing, logging};
@@ -184,18 +184,15 @@ impl Instrumentation for LiveWorld {
             let links = traffic.as_ref()?.links.iter().filter(|(link, _)| !link.is_of_clients());
             Some(links.map(|(_, counts)| count(counts)).sum())
         };
-        let of_nodes = |read: fn(i32) -> Option<u64>| {
-            nodes
-                .iter()
-                .filter_map(move |pids| pids.iter().copied().filter_map(read).reduce(u64::saturating_add))
-        };
-        let has_counters = self.ping(LAST_COUNTERS).is_empty() && self.config.traps.syncs;
+        let pids = || nodes.iter().flatten().copied();
+        let has_counters =
+            self.ping(LAST_COUNTERS).is_empty() && self.config.traps.syncs && !pids().any(syncs_implicitly);
         Usage {
             messages: between_nodes(|counts| counts.sent),
             bytes: between_nodes(|counts| counts.bytes),
             syncs: has_counters.then(|| self.nodes.iter().map(|node| node.syncs.counters().syncs).sum()),
-            cpu: of_nodes(cpu_time).reduce(u64::saturating_add),
-            memory: of_nodes(peak_memory).max(),
+            cpu: pids().filter_map(cpu_time).reduce(u64::saturating_add),
+            memory: nodes.iter().filter_map(|pids| memory_of_group(pids)).max(),
         }
     }
 

@@ -6,7 +6,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 
 use rashomon_adapters::{ReplyLimit, TimeLeft, within};
 use rashomon_core::client::Attempt;
-use rashomon_core::rpc::{Body, parse_reply};
+use rashomon_core::rpc::{Body, ErrorCode, parse_reply};
 use rashomon_core::{NodeId, Value};
 use tokio::sync::oneshot;
 
@@ -104,7 +104,14 @@ impl Calls {
         let attempt = match message.body() {
             Ok(mut body) => {
                 body.remove("in_reply_to");
-                let reply = parse_reply(body).map_err(|error| error.to_string())?;
+                let mut reply = parse_reply(body).map_err(|error| error.to_string())?;
+                // A missing key does not have the expected value either, which a checker can verify.
+                if let Err(error) = &mut reply
+                    && error.code == ErrorCode::KeyDoesNotExist
+                    && call.request.get("type").is_some_and(|kind| kind == "cas")
+                {
+                    error.code = ErrorCode::PreconditionFailed;
+                }
                 reply.map_or_else(Attempt::Error, Attempt::Reply).or_missing_key(&call.request)
             }
             Err(reason) => ReplyLimit::of_json(message.body.get().as_bytes()).ok_or(reason)?.into(),

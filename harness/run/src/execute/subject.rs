@@ -58,6 +58,9 @@ impl Subject {
         } else if plan.system.kind.is_program() {
             clients.track_backlog();
         }
+        if plan.measure.is_some() {
+            clients.keep_routes();
+        }
         // The `settle` time of a reference system is known to be long enough.
         if plan.system.kind.is_black_box() && !plan.system.kind.is_reference_as_black_box() {
             clients.allow_lag();

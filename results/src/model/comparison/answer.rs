@@ -1,13 +1,14 @@
 //! The sentences with which a comparison begins: what differs, by how much, and how certain that is.
 
 use rashomon_core::Validity;
+use rashomon_core::figure::Better;
 
 use super::baseline::Baseline;
 use super::changes::{Change, Findings};
 use super::contrast::{Certainty, Contrast};
-use super::remarks::{a_few, have_same_roles, listed};
+use super::remarks::{a_few, listed};
 use super::rows::{Median, Row};
-use super::{Comparison, MeasuredRun};
+use super::{Comparison, Gate, MeasuredRun};
 use crate::model::measurement::{Metric, Window};
 use crate::text::describe::{self, counted};
 
@@ -17,8 +18,8 @@ struct Gap {
     /// The names of the base and of the other column.
     subjects: [String; 2],
     contrast: Contrast,
-    /// Why the columns cannot be compared in this figure, if they cannot.
-    unfairness: Option<String>,
+    /// Names the best and the worst of more than two columns.
+    extremes: Option<String>,
 }
 
 impl Comparison {
@@ -26,7 +27,7 @@ impl Comparison {
     /// columns differ.
     pub fn answer(&self) -> Vec<String> {
         let findings = self.baseline.as_ref().map(|baseline| self.findings(baseline));
-        let mut lines = Vec::from_iter(self.failure(findings.as_ref()));
+        let mut lines = self.failures_in_short(findings.as_ref());
         if let Some((baseline, findings)) = self.baseline.as_ref().zip(findings) {
             lines.push(change(&self.changes()));
             lines.push(self.options(baseline));
@@ -41,9 +42,23 @@ impl Comparison {
         lines
     }
 
-    /// The verdict and its reason, unless it is valid.
-    fn failure(&self, findings: Option<&Findings>) -> Option<String> {
-        let valid = self.valid();
+    /// What is not valid, the worst first: the searches, the measured runs, and the relative limits.
+    fn failures_in_short(&self, findings: Option<&Findings>) -> Vec<String> {
+        let mut failures = self.failed_searches();
+        failures.extend(self.failed_runs(findings).map(|line| (self.validity_of_runs(), line)));
+        for Gate { column, fault, valid, summary, .. } in self.gates() {
+            let word = valid.to_string().to_uppercase();
+            failures.extend(
+                (valid != Validity::Valid).then(|| (valid, format!("{word}: {column}, {fault}: {summary}."))),
+            );
+        }
+        failures.sort_by_key(|(valid, _)| std::cmp::Reverse(*valid));
+        failures.into_iter().map(|(_, line)| line).collect()
+    }
+
+    /// The verdict on the measured runs and its reason, unless it is valid.
+    fn failed_runs(&self, findings: Option<&Findings>) -> Option<String> {
+        let valid = self.validity_of_runs();
         let worst: Vec<&MeasuredRun> = self.runs.iter().filter(|run| run.validity() == valid).collect();
         let (word, total) = (valid.to_string().to_uppercase(), counted(self.planned, "run", "runs"));
         let Some(first) = worst.first() else {
@@ -98,28 +113,40 @@ impl Comparison {
         Some(format!("{}: {}. {certainty}.", self.subject(first.condition()), listed(&figures)))
     }
 
-    /// The largest difference between columns that can be compared, and the columns that cannot.
+    /// The difference between the columns that matters most.
     fn difference_of_columns(&self) -> Vec<String> {
-        let (fair, unfair): (Vec<Gap>, Vec<Gap>) =
-            self.gaps().into_iter().partition(|gap| gap.unfairness.is_none());
-        let contrasts: Vec<&Contrast> = fair.iter().map(|gap| &gap.contrast).collect();
-        let mut lines = Vec::new();
-        if !fair.is_empty() {
-            let sentence = |position: usize| {
-                let gap = &fair[position];
-                format!("{}, {}.", gap.sentence(), gap.contrast.certainty_clause())
-            };
-            let columns = if unfair.is_empty() { "the columns" } else { "the comparable columns" };
-            let nothing = format!("No figure clearly differs between {columns}");
-            lines.push(conclusion(&contrasts, sentence, &nothing, ["difference is", "differences are"]));
-            lines.extend(trade_off(&fair).map(|gap| format!("But {} ({}).", gap.figure(), gap.heading)));
+        let gaps = self.gaps();
+        if gaps.is_empty() {
+            return Vec::new();
         }
-        if let Some(gap) = unfair.first() {
-            let [base, other] = &gap.subjects;
-            let reason = gap.unfairness.as_deref().unwrap_or_default();
-            lines.push(format!("{}, but {other} is not comparable with {base}: {reason}.", gap.sentence()));
-        }
+        let contrasts: Vec<&Contrast> = gaps.iter().map(|gap| &gap.contrast).collect();
+        let sentence = |position: usize| {
+            let gap = &gaps[position];
+            let extremes = gap.extremes.as_deref().unwrap_or_default();
+            format!("{}, {}.{extremes}", gap.sentence(), gap.contrast.certainty_clause())
+        };
+        let nothing = "No figure clearly differs between the columns";
+        let mut lines = vec![conclusion(&contrasts, sentence, nothing, ["difference is", "differences are"])];
+        lines.extend(trade_off(&gaps).map(|gap| format!("But {} ({}).", gap.figure(), gap.heading)));
         lines
+    }
+
+    /// A sentence with the best and the worst median of a row, if it has more than two. A column with a bug
+    /// is never the best.
+    fn extremes(&self, row: &Row<'_>) -> Option<String> {
+        let sign = match row.quantity.better {
+            Better::Lower => 1.0,
+            Better::Higher => -1.0,
+            Better::Neither => return None,
+        };
+        let mut cells: Vec<&Median<'_>> = row.cells.iter().collect();
+        let badness = |cell: &Median<'_>| sign * cell.estimate.median.value;
+        cells.sort_by(|one, other| badness(one).total_cmp(&badness(other)));
+        let (worst, others) = cells.split_last().filter(|_| cells.len() > 2)?;
+        let best = others.iter().find(|cell| !self.has_bug(cell.condition()))?;
+        let [best, worst] =
+            [best, worst].map(|cell| format!("{} ({})", self.subject(cell.condition()), cell.marked_text()));
+        Some(format!(" Best is {best}, and worst is {worst}."))
     }
 
     /// Every figure of every column that has a base, the largest differences first.
@@ -144,7 +171,7 @@ impl Comparison {
                 heading: row.heading(),
                 subjects: [of_base, self.subject(other.condition())],
                 contrast: Contrast::new(quantity, base.sample(quantity), other.sample(quantity), pairs.len()),
-                unfairness: unfairness(quantity.window, other, base),
+                extremes: self.extremes(row),
             }
         };
         let mut gaps: Vec<Gap> = pairs.iter().map(gap).collect();
@@ -171,26 +198,6 @@ fn trade_off(gaps: &[Gap]) -> Option<&Gap> {
     let first = clear.next()?;
     let is_better = first.contrast.is_better()?;
     clear.find(|gap| gap.subjects == first.subjects && gap.contrast.is_better() == Some(!is_better))
-}
-
-/// Says why a median cannot be compared with that of another column, if it cannot.
-pub(super) fn unfairness(window: Window, median: &Median<'_>, base: &Median<'_>) -> Option<String> {
-    let [own, other] = [median, base].map(|median| &median.condition().settings);
-    let mut reasons = Vec::new();
-    if window != Window::Steady && !have_same_roles(&median.complete, &base.complete) {
-        reasons.push(match median.complete[0].shown_targets() {
-            Some(targets) if median.complete.iter().all(|run| run.targets == median.complete[0].targets) => {
-                format!("the fault hit its {targets}")
-            }
-            _ => "the fault hit other roles".to_owned(),
-        });
-    }
-    let names = own.keys().chain(other.keys().filter(|name| !own.contains_key(*name)));
-    for name in names.filter(|name| own.get(*name) != other.get(*name)) {
-        let [own, other] = [own, other].map(|all| all.get(name).map_or("the default", String::as_str));
-        reasons.push(format!("`{name}` is {own} instead of {other}"));
-    }
-    (!reasons.is_empty()).then(|| listed(&reasons))
 }
 
 /// The change since the baseline that matters most.

@@ -34,6 +34,7 @@ pub(super) struct EarlierRun {
     pub(super) fault: String,
     pub(super) system_version: String,
     pub(super) rate: u32,
+    pub(super) seed: u64,
     /// `None` if the comparison has not recorded them.
     pub(super) options: Option<BTreeMap<String, String>>,
     pub(super) findings: BTreeSet<String>,

@@ -1,5 +1,4 @@
-//! What has changed since the [`Baseline`]: figures, findings, options and versions. None of it affects the
-//! verdict.
+//! What has changed since the [`Baseline`]: figures, findings, options and versions.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -9,7 +8,6 @@ use super::baseline::{Baseline, EarlierRun, MAX_TEXT, name};
 use super::contrast::{Certainty, Contrast, Sample};
 use super::remarks::{a_few, listed, show_targets};
 use super::rows::{Median, Row, STEADY};
-use super::statistics::Estimate;
 use super::{Comparison, Condition, MeasuredRun, grouped};
 use crate::model::measurement::{Metric, Quantity, Reading, Window};
 use crate::text::describe;
@@ -149,7 +147,7 @@ impl Comparison {
     }
 
     /// Names the baseline, and what only one of the two comparisons has measured.
-    pub fn baseline_remarks(&self) -> Vec<String> {
+    pub(super) fn baseline_remarks(&self) -> Vec<String> {
         let Some(baseline) = &self.baseline else { return Vec::new() };
         let complete = self.runs.iter().filter(|run| run.complete).map(|run| {
             let Condition { system, value, fault, .. } = &run.condition;
@@ -183,7 +181,7 @@ impl Comparison {
     }
 
     /// The runs of each column and fault.
-    fn conditions(&self) -> Vec<Vec<&MeasuredRun>> {
+    pub(super) fn conditions(&self) -> Vec<Vec<&MeasuredRun>> {
         let groups = grouped(&self.runs, |condition| (&condition.system, &condition.value, &condition.fault));
         groups.into_iter().map(|(_, runs)| runs).collect()
     }
@@ -191,20 +189,14 @@ impl Comparison {
 
 impl Baseline {
     /// The earlier readings of a figure, if there are any.
-    fn sample(&self, quantity: &Quantity, condition: &Condition) -> Option<Sample> {
+    pub(super) fn sample(&self, quantity: &Quantity, condition: &Condition) -> Option<Sample> {
         let column = || self.runs.iter().filter(|run| run.complete && run.is_in_column(condition));
         // Every fault has the same steady state, but only the runs of one fault are independent.
         let stand_in = || column().next().filter(|_| quantity.window == Window::Steady);
         let first = column().find(|run| run.matches(condition)).or_else(stand_in)?;
         let runs = || column().filter(|run| run.fault == first.fault);
-        let readings: Vec<Reading> =
-            runs().filter_map(|run| run.readings.get(&quantity.key).copied()).collect();
-        Some(Sample {
-            estimate: Estimate::of(readings.iter().copied())?,
-            readings,
-            is_starved: runs().any(|run| run.starved),
-            rate: first.rate,
-        })
+        let readings = runs().filter_map(|run| Some((run.seed, *run.readings.get(&quantity.key)?)));
+        Sample::new(readings, runs().any(|run| run.starved), first.rate)
     }
 }
 

@@ -6,7 +6,8 @@
 use rashomon_core::figure::{Better, Unit};
 use serde::Serialize;
 
-use super::statistics::{Difference, Estimate, chance};
+use super::MeasuredRun;
+use super::statistics::{Difference, Estimate, chance, chance_of_pairs};
 use crate::model::measurement::{Metric, Quantity, Reading};
 
 /// The accepted probability that any of the figures of two equal systems passes the test.
@@ -15,14 +16,88 @@ const FALSE_POSITIVES: f64 = 0.05;
 const SMALLEST: f64 = 0.05;
 /// A difference of this share is worth mentioning even if it is uncertain.
 const LARGE: f64 = 1.0 / 3.0;
+/// Two figures are close if they differ by less than this share.
+const CLOSE: f64 = 0.1;
+/// How often the intervals of five equal readings on each side are apart. Pairs must be as convincing.
+const APART_BY_CHANCE: f64 = 1.0 / 126.0;
+/// The names of the figures that count damage to the data.
+const DAMAGE: [&str; 3] = ["lost writes", "duplicated writes", "partial commits"];
+/// The names of the figures that say whether a system does what it exists for.
+const SERVICE: [&str; 3] = ["outage", "job duration", "failed jobs"];
 
 /// The readings of one figure in runs that differ only in their seed.
 pub(crate) struct Sample {
     pub(crate) readings: Vec<Reading>,
+    /// The seed of each reading.
+    seeds: Vec<u64>,
     pub(crate) estimate: Estimate,
     pub(crate) is_starved: bool,
     /// The rate of requests that the runs had; 0 is unlimited.
     pub(crate) rate: u32,
+}
+
+impl Sample {
+    /// Collects readings, each after its seed. `None` if there are none.
+    pub(super) fn new(
+        readings: impl IntoIterator<Item = (u64, Reading)>,
+        is_starved: bool,
+        rate: u32,
+    ) -> Option<Sample> {
+        let (seeds, readings): (Vec<u64>, Vec<Reading>) = readings.into_iter().unzip();
+        Some(Sample { estimate: Estimate::of(readings.iter().copied())?, readings, seeds, is_starved, rate })
+    }
+
+    /// The readings of the complete runs among these.
+    pub(super) fn of_runs(quantity: &Quantity, runs: &[&MeasuredRun]) -> Option<Sample> {
+        let observed = || runs.iter().filter(|run| run.complete && run.readings.contains_key(&quantity.key));
+        let readings = observed().map(|run| (run.seed, run.readings[&quantity.key]));
+        Sample::new(readings, observed().any(|run| run.starved), runs.first()?.condition.rate)
+    }
+
+    /// Whether each reading has a partner with the same seed, and all are exact.
+    fn pairs_with(&self, other: &Sample) -> bool {
+        self.seeds == other.seeds && self.readings.iter().chain(&other.readings).all(|one| !one.lower_bound)
+    }
+
+    /// An upper bound for the probability that equal systems give samples that are this far apart.
+    fn chance(&self, other: &Sample) -> f64 {
+        // Pairs are a second try, so their result counts half.
+        let of_pairs = self.pairs_with(other).then(|| 2.0 * chance_of_pairs(&self.readings, &other.readings));
+        chance(&self.readings, &other.readings).min(of_pairs.unwrap_or(1.0))
+    }
+
+    /// Compares with `base`. A seed can affect both sides alike, so pairs may show what the intervals hide.
+    pub(super) fn against(&self, base: &Sample, quantity: &Quantity) -> Difference {
+        let resolution = resolution(quantity, [base.rate, self.rate]);
+        let gap = self.estimate.median.value - base.estimate.median.value;
+        match self.estimate.against(base.estimate, resolution) {
+            Difference::WithinNoise
+                if self.pairs_with(base)
+                    && gap.abs() > resolution
+                    && size(base, self) >= SMALLEST
+                    && chance_of_pairs(&base.readings, &self.readings) <= APART_BY_CHANCE =>
+            {
+                if gap > 0.0 {
+                    Difference::Higher
+                } else {
+                    Difference::Lower
+                }
+            }
+            difference => difference,
+        }
+    }
+
+    /// Whether the whole interval of the difference from `base` is small.
+    pub(super) fn is_close_to(&self, base: &Sample, quantity: &Quantity) -> bool {
+        let margin =
+            resolution(quantity, [base.rate, self.rate]).max(CLOSE * base.estimate.median.value.abs());
+        let is_small = |low: f64, high: f64| -margin <= low && high <= margin;
+        let (own, other) = (self.estimate, base.estimate);
+        let pairs = self.readings.iter().zip(&base.readings).filter(|_| self.pairs_with(base));
+        let differences = Estimate::of(pairs.map(|(own, other)| Reading::exact(own.value - other.value)));
+        is_small(own.low.value - other.high.value, own.high.value - other.low.value)
+            || differences.is_some_and(|interval| is_small(interval.low.value, interval.high.value))
+    }
 }
 
 /// What the runs say about a difference.
@@ -65,8 +140,7 @@ pub(super) fn resolution(quantity: &Quantity, rates: [u32; 2]) -> f64 {
 impl Contrast {
     /// Tests one of as many figures as `tested`.
     pub(super) fn new(quantity: &Quantity, base: Sample, other: Sample, tested: usize) -> Contrast {
-        let difference = other.estimate.against(base.estimate, resolution(quantity, [base.rate, other.rate]));
-        let certainty = match difference {
+        let certainty = match other.against(&base, quantity) {
             _ if base.readings == other.readings => Certainty::Identical,
             _ if base.is_starved || other.is_starved => Certainty::Starved,
             _ if !base.estimate.is_confident || !other.estimate.is_confident => Certainty::TooFewRuns,
@@ -74,9 +148,7 @@ impl Contrast {
             Difference::WithinNoise => Certainty::WithinNoise,
             _ if size(&base, &other) < SMALLEST => Certainty::WithinNoise,
             // This is the correction of Bonferroni.
-            _ if chance(&base.readings, &other.readings) * tested as f64 <= FALSE_POSITIVES => {
-                Certainty::Clear
-            }
+            _ if base.chance(&other) * tested as f64 <= FALSE_POSITIVES => Certainty::Clear,
             Difference::Lower | Difference::Higher => Certainty::Inconclusive,
         };
         Contrast { quantity: quantity.clone(), base, other, certainty }
@@ -120,15 +192,21 @@ impl Contrast {
         (better != Better::Neither).then(|| self.is_higher() == (better == Better::Higher))
     }
 
-    /// How much the difference matters to a reader. An outage is what clients notice first, and several other
-    /// figures only follow it.
+    /// How much the difference matters to a reader: damage to data, then the service that the system exists
+    /// for, then speed and costs. Among figures of one rank, the larger difference matters more.
     pub(super) fn weight(&self) -> f64 {
-        let factor = match self.quantity.better {
-            _ if self.quantity.key == Metric::Outage.to_string() => 3.0,
-            Better::Lower | Better::Higher => 1.0,
-            Better::Neither => 0.5,
+        let size = size(&self.base, &self.other);
+        let [base, other] = self.medians();
+        let resolution = resolution(&self.quantity, [self.base.rate, self.other.rate]);
+        let name = self.quantity.name.as_str();
+        let rank = match self.quantity.better {
+            _ if size < SMALLEST || (other.value - base.value).abs() <= resolution => 0.0,
+            _ if DAMAGE.contains(&name) => 4.0,
+            _ if SERVICE.contains(&name) => 3.0,
+            Better::Lower | Better::Higher => 2.0,
+            Better::Neither => 1.0,
         };
-        factor * size(&self.base, &self.other)
+        rank + size / 2.0
     }
 
     /// The other median relative to the base: `+76%`, `×12` or `1/73`. `None` if a ratio would mislead.
@@ -163,4 +241,9 @@ impl Contrast {
 fn size(base: &Sample, other: &Sample) -> f64 {
     let [base, other] = [base, other].map(|sample| sample.estimate.median.value);
     (other - base).abs() / base.abs().max(other.abs()).max(f64::MIN_POSITIVE)
+}
+
+/// Whether a figure counts lost writes, where even a zero is worth a row.
+pub(super) fn is_loss(quantity: &Quantity) -> bool {
+    quantity.name == DAMAGE[0]
 }

@@ -5,8 +5,10 @@ mod baseline;
 mod changes;
 pub(crate) mod contrast;
 mod damage;
+mod gate;
 mod remarks;
 pub mod rows;
+mod search;
 pub(crate) mod statistics;
 pub mod summary;
 
@@ -19,14 +21,16 @@ use std::path::{Path, PathBuf};
 use rashomon_core::Validity;
 use serde::Serialize;
 
-use crate::model::measurement::{Measurement, Reading};
+use crate::model::measurement::{LIMITS, Measurement, Reading};
 use crate::store::document;
 pub use crate::text::comparison::{CHANGE_COLUMNS, change_cells};
 use crate::text::describe;
-use crate::{RunFolder, RunVerdict, StoreError};
+use crate::{RunFolder, RunVerdict, Status, StoreError};
 pub use baseline::Baseline;
 use changes::{Change, StoredChange};
+pub use gate::{Gate, RelativeLimit};
 use rows::Row;
+pub use search::Search;
 
 /// How the name of a comparison's folder begins, and the file in it that has all results.
 const FOLDER: &str = "comparison";
@@ -51,6 +55,11 @@ pub struct Comparison {
     pub planned: u64,
     /// The finished runs, in order of execution.
     pub runs: Vec<MeasuredRun>,
+    /// What the search for bugs has found in each column. Empty if there was no search.
+    pub searches: Vec<Search>,
+    /// The limits that are relative to the baseline.
+    #[serde(skip)]
+    pub limits: Vec<RelativeLimit>,
     /// The earlier comparison against which changes are reported.
     #[serde(skip)]
     pub baseline: Option<Baseline>,
@@ -65,19 +74,22 @@ pub struct Condition {
     pub workload: String,
     /// The values of the varied settings.
     pub value: Option<String>,
+    /// Each varied setting with its value.
+    #[serde(skip)]
+    pub varied: Vec<(String, String)>,
     /// The fault and its target.
     pub fault: String,
     /// Target rate in requests per second.
     pub rate: u32,
-    /// The settings that the user has not varied, by name. Columns that differ in them are not compared.
+    /// The settings that the user has not varied, by name.
     pub settings: BTreeMap<String, String>,
     /// Everything but the seed that may explain a change since a baseline, by name. See [`option_text`].
     pub options: BTreeMap<String, String>,
     /// The nodes of the system.
     #[serde(skip)]
     pub size: Size,
-    /// Whether the user has said which nodes the fault targets. Otherwise columns are compared only if it hit
-    /// the same roles.
+    /// Whether the user has said which nodes the fault targets. Otherwise a note says if it hit different
+    /// roles.
     #[serde(skip)]
     pub has_fixed_target: bool,
 }
@@ -129,6 +141,9 @@ pub struct MeasuredRun {
     /// Whether all that went wrong is damage beyond the promises of the system.
     #[serde(skip)]
     is_tolerated: bool,
+    /// Whether a check other than a limit has failed.
+    #[serde(skip)]
+    is_incorrect: bool,
     /// How this run goes beyond the promises of the system, if it does.
     pub(crate) beyond_promises: Option<String>,
     /// Whether clients have seen a violation. That leaves out invariants, which may assume an intact disk.
@@ -166,6 +181,9 @@ impl MeasuredRun {
             command: String::new(),
             promises: Vec::new(),
             is_tolerated: is_tolerated(&verdict),
+            is_incorrect: verdict.checkers.iter().any(|row| {
+                row.valid == Validity::Invalid && LIMITS.iter().all(|(name, _)| *name != row.checker)
+            }),
             complete: is_complete(&verdict),
             beyond_promises: beyond_promises.map(|note| note.text.clone()),
             is_damaged: verdict
@@ -192,6 +210,11 @@ impl MeasuredRun {
     pub(crate) fn validity(&self) -> Validity {
         if self.is_tolerated { Validity::Valid } else { self.valid }
     }
+
+    /// Whether the system has broken a promise in this run.
+    fn has_bug(&self) -> bool {
+        self.is_incorrect && !self.is_tolerated
+    }
 }
 
 /// See [`MeasuredRun::complete`].
@@ -200,8 +223,11 @@ fn is_complete(verdict: &RunVerdict) -> bool {
     had_fault && !verdict.ended.is_aborted()
 }
 
-/// Whether all that went wrong in a run is damage beyond the promises of its system.
+/// Whether all that went wrong in a run is damage beyond the promises of its system, or is part of its design.
 fn is_tolerated(verdict: &RunVerdict) -> bool {
+    if verdict.info.flaw.is_some() && verdict.status == Status::Known {
+        return true;
+    }
     let unmeasured = Measurement::default();
     (is_complete(verdict) || verdict.valid == Validity::Invalid)
         && damage::is_tolerated(verdict, verdict.measurement.as_deref().unwrap_or(&unmeasured))
@@ -237,10 +263,17 @@ impl Comparison {
         folder.join(DOCUMENT).is_file()
     }
 
-    /// The worst verdict; unknown at best if runs are missing.
-    pub fn valid(&self) -> Validity {
+    /// The worst verdict of the measured runs; unknown at best if some are missing.
+    fn validity_of_runs(&self) -> Validity {
         let missing = (self.planned > self.runs.len() as u64).then_some(Validity::Unknown);
         self.runs.iter().map(MeasuredRun::validity).chain(missing).max().unwrap_or(Validity::Unknown)
+    }
+
+    /// The worst verdict of the measured runs, the searches and the relative limits.
+    pub fn valid(&self) -> Validity {
+        let searches = self.searches.iter().map(|search| search.valid);
+        let gates = self.gates().into_iter().map(|gate| gate.valid);
+        searches.chain(gates).fold(self.validity_of_runs(), Validity::max)
     }
 
     /// The content of `comparison.json`: the runs, and their medians.
@@ -252,6 +285,8 @@ impl Comparison {
             answer: Vec<String>,
             #[serde(skip_serializing_if = "Option::is_none")]
             changes: Option<Vec<StoredChange<'a>>>,
+            #[serde(skip_serializing_if = "Vec::is_empty")]
+            limits: Vec<Gate>,
             differences: Vec<String>,
             rows: Vec<Row<'a>>,
         }
@@ -260,6 +295,7 @@ impl Comparison {
             comparison: self,
             answer: self.answer(),
             changes,
+            limits: self.gates(),
             differences: self.differences(),
             rows: self.rows(),
         }

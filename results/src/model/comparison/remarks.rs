@@ -12,11 +12,18 @@ use crate::text::describe;
 const MAX_VERDICTS: usize = 10;
 
 impl Comparison {
-    /// The sentences that stand above the table.
+    /// The one note that stands above the table: how the setups of the columns differ.
+    pub fn caveat(&self) -> Option<String> {
+        let differences = self.differences();
+        (!differences.is_empty()).then(|| differences.join(" "))
+    }
+
+    /// The sentences that stand below the table.
     pub fn remarks(&self) -> Vec<String> {
         let mut remarks = self.failures();
-        remarks.extend(self.differences());
-        remarks.extend(self.different_sizes());
+        let passed = self.gates().into_iter().filter(|gate| gate.valid == Validity::Valid);
+        remarks.extend(passed.map(|gate| format!("{}, {}: {}.", gate.column, gate.fault, gate.summary)));
+        remarks.extend(self.baseline_remarks());
         remarks.extend(self.identical_columns());
         let beyond: BTreeSet<&String> =
             self.runs.iter().filter_map(|run| run.beyond_promises.as_ref()).collect();
@@ -29,7 +36,7 @@ impl Comparison {
 
     /// Says how the columns differ in what the user has not varied.
     pub(super) fn differences(&self) -> Vec<String> {
-        [self.different_settings(), self.different_targets()].concat()
+        [self.different_settings(), Vec::from_iter(self.different_sizes()), self.different_targets()].concat()
     }
 
     /// Says what `valid` means in each column.
@@ -81,26 +88,24 @@ impl Comparison {
                 .then(|| format!("`{name}` is {}", groups.iter().map(show).collect::<Vec<_>>().join(", ")))
         };
         let differences: Vec<String> = names.into_iter().filter_map(difference).collect();
-        let sentence = || {
-            format!(
-                "The columns also differ in what you have not varied: {}. Such columns mark no winner.",
-                differences.join("; ")
-            )
-        };
+        let sentence = || format!("The setups differ: {}.", differences.join("; "));
         Vec::from_iter((!differences.is_empty()).then(sentence))
     }
 
-    /// Even the same number of nodes is not the same size if they have different roles.
+    /// Names the clusters if their largest roles differ in size. Three workers are three workers, whatever else
+    /// a system needs.
     fn different_sizes(&self) -> Option<String> {
         let columns = self.columns();
         let sizes = self.by_result(&columns, |runs| show_size(&runs[0].condition.size));
-        let has_one_system =
-            self.runs.iter().all(|run| run.condition.system == self.runs[0].condition.system);
-        let is_plain = |runs: &Vec<&MeasuredRun>| {
-            let size = &runs[0].condition.size;
-            size.roles.len() < 2 && size.usual.is_none()
+        let workers = |column: usize| {
+            let Size { nodes, roles, .. } = &columns[column][0].condition.size;
+            roles.iter().map(|(_, count)| *count).max().unwrap_or(usize::from(*nodes))
         };
-        (sizes.len() > 1 && !has_one_system && !columns.iter().all(is_plain)).then(|| {
+        let is_unasked = |(column, base): (usize, usize)| {
+            columns[column][0].condition.system != columns[base][0].condition.system
+                && workers(column) != workers(base)
+        };
+        self.bases().into_iter().enumerate().any(is_unasked).then(|| {
             let sizes: Vec<String> =
                 sizes.iter().map(|(size, names)| format!("{size} for {names}")).collect();
             format!("The clusters differ: {}.", sizes.join("; "))
@@ -123,8 +128,7 @@ impl Comparison {
                     })
                     .collect();
                 remarks.push(format!(
-                    "`{fault}` has hit different roles, as the row `target` shows.{} Such columns mark no \
-                     winner. Choose a role with --target.",
+                    "`{fault}` has hit different roles, as the row `target` shows.{} Choose a role with --target.",
                     String::from_iter(internal)
                 ));
             }
@@ -266,7 +270,7 @@ pub(super) fn listed(names: &[String]) -> String {
 
 /// Whether a fault has hit the same roles in the runs of two columns, and each as often. Nodes that are all
 /// alike can stand for any role.
-pub(super) fn have_same_roles(one: &[&MeasuredRun], other: &[&MeasuredRun]) -> bool {
+fn have_same_roles(one: &[&MeasuredRun], other: &[&MeasuredRun]) -> bool {
     fn roles<'r>(runs: &[&'r MeasuredRun]) -> Vec<BTreeSet<&'r String>> {
         // A fault at the leader is the same in a larger cluster, where it takes some followers along.
         let of_run = |run: &&'r MeasuredRun| match run.targets.iter().find(|role| *role == LEADER) {

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use rashomon_core::figure::Unit;
 use serde::Serialize;
 
-use super::contrast::Sample;
+use super::contrast::{Sample, is_loss};
 use super::statistics::Estimate;
 use super::{Comparison, Condition, MeasuredRun, grouped};
 use crate::model::measurement::{Metric, Quantity, Reading, Window, joined};
@@ -99,7 +99,8 @@ impl Comparison {
     /// The rows that tables and the page show, and a sentence about those that are left out because they are
     /// zero in every run. Rows that only repeat another one are left out too.
     pub fn shown_rows(&self) -> (Vec<Row<'_>>, Option<String>) {
-        let (zero, mut rows): (Vec<Row<'_>>, Vec<Row<'_>>) = self.rows().into_iter().partition(Row::is_zero);
+        let (zero, mut rows): (Vec<Row<'_>>, Vec<Row<'_>>) =
+            self.rows().into_iter().partition(|row| row.is_zero() && !is_loss(&row.quantity));
         rows.dedup_by(|row, previous| row.repeats(previous));
         let mut names: Vec<String> = Vec::new();
         for row in &zero {
@@ -171,9 +172,7 @@ impl<'a> Median<'a> {
 
     /// The readings behind this median of `quantity`.
     pub(super) fn sample(&self, quantity: &Quantity) -> Sample {
-        let readings = self.complete.iter().filter_map(|run| run.readings.get(&quantity.key).copied());
-        let rate = self.condition().rate;
-        Sample { readings: readings.collect(), estimate: self.estimate, is_starved: self.starved, rate }
+        Sample::of_runs(quantity, &self.complete).expect("a median has readings")
     }
 
     /// The median, with a mark if the machine was starved.

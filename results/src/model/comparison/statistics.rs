@@ -7,6 +7,8 @@ use crate::model::measurement::Reading;
 
 /// The probability that the true median is beyond one end of an interval.
 const TAIL: f64 = 0.05;
+/// The fewest readings that give such an interval.
+pub(super) const CONFIDENT: usize = 5;
 
 /// The median of some readings.
 #[derive(Clone, Copy, Debug, Serialize)]
@@ -25,6 +27,7 @@ pub struct Estimate {
 pub(crate) enum Difference {
     Lower,
     Higher,
+    /// The intervals overlap.
     WithinNoise,
     /// There are too few readings, or lower bounds make the comparison inconclusive.
     Undecided,
@@ -83,21 +86,41 @@ fn outside(count: usize) -> Option<usize> {
 /// share of the variance that lies within the samples, the p-value is the incomplete beta function
 /// `I(x; df/2, 1/2)`, which is at most `x^(df/2)`.
 pub(super) fn chance(one: &[Reading], other: &[Reading]) -> f64 {
+    share_within(one, other).powf((one.len() + other.len()) as f64 / 2.0 - 1.0)
+}
+
+/// Like [`chance`], for readings that form pairs by their position. This is the t-test of their differences.
+pub(super) fn chance_of_pairs(one: &[Reading], other: &[Reading]) -> f64 {
+    let [one, other] = scaled(one, other);
+    let differences: Vec<f64> = one.iter().zip(other).map(|(one, other)| other - one).collect();
+    let total: f64 = differences.iter().map(|difference| difference.powi(2)).sum();
+    if total > 0.0 { (squares(&differences) / total).powf((differences.len() - 1) as f64 / 2.0) } else { 1.0 }
+}
+
+/// How many readings each side needs for a [`chance`] of at most `accepted`, if they spread like these.
+pub(super) fn readings_needed(one: &[Reading], other: &[Reading], accepted: f64) -> usize {
+    (1.0 + accepted.ln() / -share_within(one, other).ln().abs()).ceil() as usize
+}
+
+/// The share of the variance of two samples that lies within them.
+fn share_within(one: &[Reading], other: &[Reading]) -> f64 {
+    let samples = scaled(one, other);
+    let total = squares(&samples.concat());
+    if total > 0.0 { samples.iter().map(|sample| squares(sample)).sum::<f64>() / total } else { 1.0 }
+}
+
+/// The values of two samples on the scale of the tests.
+fn scaled(one: &[Reading], other: &[Reading]) -> [Vec<f64>; 2] {
     let medians = [one, other].map(|readings| Reading::percentile(readings.iter().copied(), 50));
     let largest = medians.iter().flatten().map(|median| median.value.abs()).fold(0.0, f64::max);
     let unit = (largest / 5.0).max(1e-6);
-    let squares = |readings: &[Reading]| {
-        let scaled = || readings.iter().map(|reading| (reading.value / unit).asinh());
-        let mean = scaled().sum::<f64>() / readings.len() as f64;
-        scaled().map(|value| (value - mean).powi(2)).sum::<f64>()
-    };
-    let all = [one, other].concat();
-    let total = squares(&all);
-    if total > 0.0 {
-        ((squares(one) + squares(other)) / total).powf(all.len() as f64 / 2.0 - 1.0)
-    } else {
-        1.0
-    }
+    [one, other].map(|readings| readings.iter().map(|reading| (reading.value / unit).asinh()).collect())
+}
+
+/// The sum of the squared distances from the mean.
+fn squares(values: &[f64]) -> f64 {
+    let mean = values.iter().sum::<f64>() / values.len() as f64;
+    values.iter().map(|value| (value - mean).powi(2)).sum()
 }
 
 #[cfg(test)]

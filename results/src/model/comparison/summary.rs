@@ -5,16 +5,14 @@ use std::collections::{BTreeMap, BTreeSet};
 use rashomon_core::Validity;
 use rashomon_core::figure::Better;
 
-use super::answer::unfairness;
-use super::contrast::resolution;
 use super::rows::{Median, Row, STEADY};
 use super::statistics::Difference;
 use super::{Comparison, Condition, MeasuredRun, grouped};
 use crate::model::measurement::{Metric, Quantity, Reading, Window};
 
 const LEGEND: &str = "Medians with 90% confidence intervals, or with the range of fewer than five runs. Against the \
-    first column, or the first system with the same value: ↑ higher, ↓ lower, ≈ within the noise; no mark if that is \
-    open. ≥ is a lower bound: the end was not observed. A dash means that the runs did not show the metric.";
+    first column, or the first system with the same value: ↑ higher, ↓ lower, ≈ within 10%, ? too few seeds to say. \
+    ≥ is a lower bound: the end was not observed. A dash means that the runs did not show the metric.";
 
 /// A table with a column for each system and value.
 pub struct Summary<'a> {
@@ -22,6 +20,8 @@ pub struct Summary<'a> {
     pub title: String,
     /// The heading and the runs of each column.
     pub columns: Vec<(String, Vec<&'a MeasuredRun>)>,
+    /// The first row, which says what the search for bugs has found.
+    pub correctness: Line,
     /// The headings and rows of the table's sections: each window of each fault, and the steady state.
     pub sections: Vec<(String, Vec<Line>)>,
     /// The paragraphs below the table.
@@ -109,10 +109,14 @@ impl Comparison {
         };
         let columns = self.columns();
         let bases = self.bases();
+        let have_bugs: Vec<bool> = columns.iter().map(|runs| self.has_bug(&runs[0].condition)).collect();
         let (rows, zero) = self.shown_rows();
         let mut sections = Vec::new();
         for rows in rows.chunk_by(|one, next| one.heading() == next.heading()) {
             let mut lines: Vec<Line> = rows.iter().map(|row| line(row, &columns, &bases)).collect();
+            for (_, cells) in &mut lines {
+                deny_wins(cells, &bases, &have_bugs);
+            }
             if rows[0].quantity.window == Window::Total {
                 lines.splice(..0, words("target", rows[0].section, &columns, MeasuredRun::shown_targets));
                 lines.extend(labels(rows[0].section, &columns));
@@ -124,6 +128,7 @@ impl Comparison {
         Summary {
             title,
             columns: columns.into_iter().map(|runs| (heading(&runs[0].condition), runs)).collect(),
+            correctness: self.correctness(),
             sections,
             footnotes: zero.into_iter().chain(self.promises()).chain([LEGEND.to_owned()]).collect(),
         }
@@ -146,6 +151,11 @@ pub fn verdict(runs: &[&MeasuredRun]) -> (Validity, String) {
         let class = if damaged > 0 { Validity::Unknown } else { Validity::Valid };
         return (class, format!("{damaged}/{} damaged", runs.len()));
     }
+    let expected =
+        runs.iter().filter(|run| run.valid == Validity::Invalid && run.beyond_promises.is_none()).count();
+    if worst == Validity::Valid && expected > 0 {
+        return (Validity::Unknown, format!("{expected}/{} as expected", runs.len()));
+    }
     let count = runs.iter().filter(|run| run.validity() == worst).count();
     (worst, format!("{count}/{} {worst}", runs.len()))
 }
@@ -158,6 +168,13 @@ fn line(row: &Row<'_>, columns: &[Vec<&MeasuredRun>], bases: &[usize]) -> Line {
         None => Cell::words(&[]),
     });
     (row.quantity.name.clone(), cells.collect())
+}
+
+/// Takes back the wins of columns that have a bug, and the losses of others against them.
+fn deny_wins(cells: &mut [Cell], bases: &[usize], have_bugs: &[bool]) {
+    for (position, cell) in cells.iter_mut().enumerate() {
+        cell.is_better.take_if(|is_better| have_bugs[if *is_better { position } else { bases[position] }]);
+    }
 }
 
 /// The rows of the labels that the runs with this fault have.
@@ -187,13 +204,7 @@ fn words(
 
 impl Cell {
     fn new(quantity: &Quantity, median: &Median<'_>, base: Option<&Median<'_>>) -> Cell {
-        let difference = base.map_or(Difference::Undecided, |base| difference(quantity, median, base));
-        let (mark, direction) = match difference {
-            Difference::Lower => (" ↓", Some(Better::Lower)),
-            Difference::Higher => (" ↑", Some(Better::Higher)),
-            Difference::WithinNoise => (" ≈", None),
-            Difference::Undecided => ("", None),
-        };
+        let (mark, direction) = base.map_or_default(|base| mark(quantity, median, base));
         let mut interval = median.interval.clone();
         if median.runs < median.complete.len() {
             let space = if interval.is_empty() { "" } else { " " };
@@ -219,11 +230,15 @@ impl Cell {
     }
 }
 
-/// How a median relates to that of the first column, if the two are comparable.
-fn difference(quantity: &Quantity, median: &Median<'_>, base: &Median<'_>) -> Difference {
-    if median.starved || base.starved || unfairness(quantity.window, median, base).is_some() {
-        return Difference::Undecided;
+/// The mark that says how a median relates to that of its base, and the direction of a difference.
+fn mark(quantity: &Quantity, median: &Median<'_>, base: &Median<'_>) -> (&'static str, Option<Better>) {
+    let [own, base] = [median, base].map(|median| median.sample(quantity));
+    match own.against(&base, quantity) {
+        _ if own.is_starved || base.is_starved => ("", None),
+        Difference::Lower => (" ↓", Some(Better::Lower)),
+        Difference::Higher => (" ↑", Some(Better::Higher)),
+        Difference::WithinNoise if own.is_close_to(&base, quantity) => (" ≈", None),
+        Difference::WithinNoise => (" ?", None),
+        Difference::Undecided => ("", None),
     }
-    let rates = [median, base].map(|median| median.condition().rate);
-    median.estimate.against(base.estimate, resolution(quantity, rates))
 }

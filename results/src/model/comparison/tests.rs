@@ -29,6 +29,7 @@ fn comparison(systems: &[(&str, &str, f64)]) -> Comparison {
             system,
             workload,
             value: None,
+            varied: Vec::new(),
             fault: "kill one".to_owned(),
             rate: 10,
             options: BTreeMap::new(),
@@ -48,6 +49,8 @@ fn comparison(systems: &[(&str, &str, f64)]) -> Comparison {
         varied: None,
         planned,
         runs,
+        searches: Vec::new(),
+        limits: Vec::new(),
         baseline: None,
     }
 }
@@ -77,10 +80,10 @@ fn text_from_a_program_is_no_markup_and_no_formula() {
 }
 
 #[test]
-fn only_comparable_cells_mark_a_difference() {
+fn another_setup_is_named_and_hides_no_difference() {
     let text = comparison(&SYSTEMS).markdown();
     for part in [
-        "| hops | 1 | 2 ↑ | 3 \\* | 4 | - | 5 |",
+        "| hops | 1 | 2 ↑ | 3 \\* | 4 ↑ | - | 5 ↑ |",
         "| level | strict |",
         "too busy in 5 of 30",
         "busy did not keep the planned times in 5 of 5 runs",
@@ -164,8 +167,10 @@ fn a_change_must_exceed_the_spread_and_what_chance_gives_among_all_figures() {
         (&usual[..], &usual[..], 0, "are exactly the same"),
         (&usual, &[9.0, 12.0, 13.0, 15.0, 16.0], 0, "No figure has changed"),
         (&usual, &[15.0, 16.0, 17.0, 18.0, 19.0], 0, "hops has grown from 12 to 17 (+42%)"),
-        (&usual, &[15.0, 16.0, 17.0, 18.0, 19.0], 100, "No figure has changed"),
-        (&usual, &[15.0, 19.0, 20.0, 21.0, 40.0], 100, "from 12 to 20 (+67%), which may be chance"),
+        (&usual, &[19.0, 18.0, 17.0, 16.0, 15.0], 100, "No figure has changed"),
+        // The same numbers, but each seed has grown by as much.
+        (&usual, &[15.0, 16.0, 17.0, 18.0, 19.0], 100, "hops has grown"),
+        (&usual, &[40.0, 21.0, 20.0, 19.0, 15.0], 100, "from 12 to 20 (+67%), which may be chance"),
         (&usual, &[30.0, 32.0, 34.0, 36.0, 38.0], 100, "hops has grown"),
         (&usual, &[0.0; 5], 100, "hops has fallen from 12 to 0"),
         (&[100.0; 5], &[102.0; 5], 0, "No figure has changed"),
@@ -195,4 +200,21 @@ fn the_texts_of_a_baseline_are_harmless() {
     assert!(terminal.matches("<script>").count() == 2 && !terminal.contains('\u{1b}'), "{terminal}");
     let markdown = now.markdown();
     assert!(["<script>", "[a](b)", "<i>"].iter().all(|part| !markdown.contains(part)), "{markdown}");
+}
+
+#[test]
+fn only_figures_that_are_shown_to_be_close_look_equal() {
+    let wide = [10.0, 20.0, 30.0, 40.0, 50.0];
+    for (other, expected) in [
+        ([10.5, 19.0, 31.0, 40.0, 49.0], "31 ≈"),
+        ([50.0, 40.0, 31.0, 20.0, 10.0], "31 ?"),
+        ([13.0, 26.0, 39.0, 52.0, 65.0], "39 ↑"),
+    ] {
+        let mut comparison = night(&wide, 0);
+        for mut run in night(&other, 0).runs {
+            run.condition.system = "other".to_owned();
+            comparison.runs.push(run);
+        }
+        assert_eq!(comparison.summary().sections[0].1[0].1[1].median, expected);
+    }
 }

@@ -130,6 +130,11 @@ impl Measurement {
         }
     }
 
+    /// The window of a request that was due at this time. `None` just before the first fault.
+    pub(crate) fn window_at(&self, due: Time) -> Option<Window> {
+        self.windows.at(due)
+    }
+
     /// Whether an anomaly had happened before the first fault began.
     pub(crate) fn precedes_faults(&self, anomaly: &Anomaly) -> bool {
         let Some((event, fault)) = self.first_fault_event.zip(self.windows.faults.first()) else {

@@ -223,7 +223,11 @@ impl Observations {
             (Metric::SteadyP99, Reading::percentile(latencies(), 99)),
             (Metric::Messages, cost(|usage| usage.messages, 1.0)),
             (Metric::Bytes, cost(|usage| usage.bytes, 1.0)),
-            (Metric::Syncs, cost(|usage| usage.syncs, 1.0)),
+            // A program without a call for syncs may briefly open files with `O_SYNC`.
+            (
+                Metric::Syncs,
+                cost(|usage| usage.syncs, 1.0).filter(|syncs| syncs.value > 0.0 || after.cpu.is_none()),
+            ),
             (Metric::Cpu, cost(|usage| usage.cpu, 1e6)),
             (Metric::Memory, after.memory.max(self.memory).map(|bytes| Reading::exact(bytes as f64))),
         ])

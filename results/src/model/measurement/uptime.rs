@@ -38,11 +38,12 @@ pub(super) struct Service {
 }
 
 impl Service {
-    /// Finds the outages of these requests up to `end`.
+    /// Finds the outages of these requests up to `end`. A request waits from when it is due, even if all
+    /// clients are then blocked in requests of the other kind.
     pub(super) fn new<'r>(requests: impl Iterator<Item = &'r Request>, end: Time, rate: u32) -> Service {
         let mut events = Vec::new();
         for request in requests {
-            events.push((request.sent, None));
+            events.push((request.due, None));
             events.extend(request.ended.filter(|ended| *ended <= end).map(|ended| (ended, Some(request))));
         }
         events.sort_by_key(|(at, _)| *at);
@@ -51,11 +52,11 @@ impl Service {
         for (at, completed) in events {
             match completed {
                 None => tracker.sent(at),
-                Some(request) if request.is_mismatch => tracker.forget(request.sent),
+                Some(request) if request.is_mismatch => tracker.forget(request.due),
                 Some(request) if request.is_ok => {
-                    ended.extend(tracker.succeeded(request.sent, at).map(|outage| outage.span));
+                    ended.extend(tracker.succeeded(request.due, at).map(|outage| outage.span));
                 }
-                Some(request) => tracker.failed(request.sent),
+                Some(request) => tracker.failed(request.due),
             }
         }
         Service { ended, open: tracker.current(end).map(|outage| outage.span), min_outage: min_outage(rate) }

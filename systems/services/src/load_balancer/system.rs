@@ -111,7 +111,10 @@ impl System for LoadBalancer {
             timeout: setup.milliseconds(&TIMEOUT)?,
             rise: setup.count(&RISE, 5)?,
             fall: setup.count(&FALL, 100)?,
-            retry_budget: setup.count(&RETRY_BUDGET, 1000)?,
+            retry_budget: match setup.option(&RETRY_BUDGET)? {
+                0 => 0,
+                _ => setup.count(&RETRY_BUDGET, 1000)?,
+            },
         };
         let mut policy = Policy::named(setup.choice(&POLICY)?);
         if let Policy::RoundRobin { advances_by_one, .. } = &mut policy {

@@ -13,7 +13,7 @@ pub(super) fn features(size: Size) -> Vec<Feature> {
         let seeds = 40 * scale;
         Step::valid(format!("sim echo --seed {seed} --seeds {seeds} --shard {number}/2 --out shard-{number}"))
     };
-    let compare = Step::valid(format!("compare raft paxos --sim --seed {seed} --seeds {scale}"));
+    let compare = Step::valid(format!("compare raft paxos --sim --search 0s --seed {seed} --seeds {scale}"));
     let pauses = script((0..100 * scale).map(|second| fault_at(1000 * second, "fault = 'pause'", "500ms")));
     let after_run = |step| [Step::plan(""), run(12 * scale, ""), step];
     vec![

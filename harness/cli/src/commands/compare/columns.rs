@@ -19,6 +19,8 @@ pub(super) struct Column {
     pub(super) system: String,
     /// The values that this column takes from the lists of `--vary`, if there are any: `1/2`.
     pub(super) value: Option<String>,
+    /// Each name of `--vary` with the value that this column has.
+    pub(super) varied: Vec<(String, String)>,
     /// The flags of its plans.
     pub(super) flags: PlanArguments,
     /// The number of nodes that it would have without the other columns, if that is another one.
@@ -57,6 +59,7 @@ impl Column {
                 column.value = (!lists.is_empty()).then(|| label.clone());
                 for (name, values) in &arguments.vary {
                     column.set(name, &values[position])?;
+                    column.varied.push((name.clone(), values[position].clone()));
                 }
                 column.keep_own_settings(&systems);
                 columns.push(column);
@@ -70,9 +73,13 @@ impl Column {
         flags.fields.system = Some(system.to_owned());
         // FUSE would falsify the measurements: its writes are slower, and its syncs are faster.
         flags.fields.disk.get_or_insert(DiskKind::Ext4);
+        if let Some(measure) = flags.fields.measure.as_mut().filter(|_| arguments.baseline.is_some()) {
+            measure.take_relative_limits();
+        }
         Column {
             system: system.to_owned(),
             value: None,
+            varied: Vec::new(),
             flags,
             usual_nodes: None,
             fault_time: arguments.fault_time,

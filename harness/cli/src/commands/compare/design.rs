@@ -25,8 +25,9 @@ use crate::input::plan;
 /// of a value, and its refusals of a full set would look like an effect of the fault.
 const SMALL_SETS: u64 = 64;
 /// The fields of a plan that describe its system or its fault. Columns may differ in them without a remark.
-const OWN_FIELDS: [&str; 10] = [
+const OWN_FIELDS: [&str; 11] = [
     "system",
+    "nodes",
     "black-box",
     "settings",
     "disk",
@@ -243,6 +244,7 @@ impl Planned {
             system,
             workload: plan.workload.clone(),
             value: column.value.clone(),
+            varied: column.varied.clone(),
             fault: treatment.name.clone(),
             rate: plan.rate,
             settings,

@@ -11,12 +11,14 @@ use crate::output::flags::FileArguments;
 
 const MAX_SEEDS: u64 = 100_000;
 
-/// Compare outages, consistency and speed of systems under the same load and faults.
+/// Compare correctness, outages, consistency and speed of systems under the same load and faults.
 ///
 /// Each kind of fault in --nemesis gets a run on a new cluster: steady state, fault, heal, recovery. The
 /// default kinds are kill, partition and pause. A run ends when the system has recovered, or at
 /// --time-limit. With --nemesis-interval, or the nemesis of a plan file, a run has many faults. Each
 /// comparison gets a folder in --out, with `comparison.html`, `.json`, `.csv`, `.md`, plots, and its runs.
+///
+/// Each column is then searched for bugs, as by `sim` or `explore`, and is invalid if it has one.
 ///
 /// `--set SYSTEM.NAME=VALUE` changes an option or a setting of only one system.
 #[derive(Debug, Args)]
@@ -27,7 +29,7 @@ Examples:
   rashomon compare raft dynamo --sim --nemesis partition --rate 100
   rashomon compare raft etcd --nodes 3 --nemesis kill --target leader,follower --seeds 5
   rashomon compare raft --sim --nemesis loss --vary fault.percent=10,30,50 --seeds 20
-  rashomon compare raft --sim --nemesis kill --seeds 5 --baseline yesterday
+  rashomon compare raft --sim --nemesis kill --seeds 5 --baseline yesterday --max-outage +20%
   rashomon compare old.toml new.toml --max-outage 2s")]
 pub(crate) struct CompareArguments {
     #[command(flatten)]
@@ -66,14 +68,18 @@ pub(crate) struct CompareArguments {
     /// and the first one always ends.
     #[arg(long, value_name = "TIME", value_parser = rashomon_plan::parse_time)]
     pub(crate) budget: Option<Duration>,
+    /// Search each column for bugs for this long, after the measurements and their --budget; 0s turns that off
+    /// [default: 200 seeds with --sim, or else 1m].
+    #[arg(long, value_name = "TIME", value_parser = rashomon_plan::parse_time)]
+    pub(crate) search: Option<Duration>,
     /// The folder in which the comparison gets its folder.
     #[arg(long, value_name = "DIR", default_value = "runs")]
     pub(crate) out: PathBuf,
     /// Print the results as JSON.
     #[arg(long)]
     pub(crate) json: bool,
-    /// Say what has changed since the comparison in this folder, such as an earlier --out. This never changes
-    /// the verdict.
+    /// Say what has changed since the comparison in this folder, such as an earlier --out. Limits can then be
+    /// relative to it: `--max-outage +20%`.
     #[arg(long, value_name = "FOLDER")]
     pub(crate) baseline: Option<PathBuf>,
     #[command(flatten)]

@@ -1,4 +1,4 @@
-//! `rashomon compare`: measures runs of several systems or configurations, one at a time.
+//! `rashomon compare`: measures runs of several systems or configurations, and searches each for bugs.
 
 pub(crate) mod flags;
 mod columns;
@@ -6,6 +6,7 @@ mod design;
 mod faults;
 mod options;
 mod rounds;
+mod search;
 mod targets;
 
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -28,6 +29,7 @@ use crate::output::destination::wrong_folder;
 use crate::output::{ending, progress, terminal};
 use design::{Design, Planned};
 use rounds::Rounds;
+use search::Searches;
 
 pub(crate) fn run(arguments: &CompareArguments) -> Result<Exit, CommandError> {
     RunFolder::check_latest(&arguments.out).map_err(|error| wrong_folder(&error))?;
@@ -40,10 +42,13 @@ pub(crate) fn run(arguments: &CompareArguments) -> Result<Exit, CommandError> {
     let read = |folder| Baseline::read(folder, &conditions, varied.as_deref(), arguments.sim);
     let baseline = arguments.baseline.as_deref().map(read).transpose();
     let baseline = baseline.map_err(|error| wrong("--baseline", error.to_string()))?;
-    let plans = design.runs.iter().map(|run| &run.plan);
+    let searches = Searches::new(arguments, &design.runs)?;
+    let plans = design.runs.iter().map(|run| &run.plan).chain(searches.plans());
     let mut driver = Driver::start(arguments.environment(), plans, &arguments.out)?;
     driver.shared.out =
         Comparison::create_folder(&arguments.out).map_err(|error| CommandError::harness(&error))?;
+    let mut searcher = driver.clone();
+    searcher.shared.use_known = true;
     driver.shared.full_length = true;
     // A trace costs some systems more than others. In virtual time, it changes no figure.
     driver.shared.no_trace = !arguments.sim;
@@ -55,6 +60,8 @@ pub(crate) fn run(arguments: &CompareArguments) -> Result<Exit, CommandError> {
         varied,
         planned: 0,
         runs: Vec::new(),
+        searches: Vec::new(),
+        limits: arguments.plan.fields.measure.unwrap_or_default().take_relative_limits(),
         baseline,
     };
     let (exit, begun) = execute_all(&design.runs, arguments, &budget, &mut comparison, &driver);
@@ -70,13 +77,16 @@ pub(crate) fn run(arguments: &CompareArguments) -> Result<Exit, CommandError> {
         arguments.seeds.filter(|asked| seeds < *asked && comparison.planned == comparison.runs.len() as u64);
     let fewer = fewer.map_or_default(|asked| format!(" (the --budget had no time for {asked})"));
     comparison.setup = design.setup(&(counted(seeds, "seed", "seeds") + &fewer));
-    let exit = exit.max(Status::from(comparison.valid()).into());
     if let Some(seconds) = budget.seconds_over() {
         errln!("note: {seconds} s over the --budget, to finish all runs of a seed");
     }
     if driver.is_interrupted() {
         errln!("interrupted after {} of {} runs", comparison.runs.len(), comparison.planned);
     }
+    if exit == Exit::Valid {
+        comparison.searches = searches.run(&searcher, |column| comparison.subject(column));
+    }
+    let exit = exit.max(Status::from(comparison.valid()).into());
     let shown = if comparison.runs.is_empty() { Ok(()) } else { show(&comparison, arguments, &driver) };
     ending::report_comparison(comparison, driver.elapsed());
     shown.map(|()| exit)
@@ -126,6 +136,10 @@ fn execute_all(
         let command = planned.command.clone().with_flag("--seed", plan.seed);
         let waits = &mut progress::Waits(&bar, &plan.system.name);
         let verdict = execute_one(&plan, &command, arguments.sim, turn.number, driver, waits);
+        let verdict = match search::expected(&plan) {
+            Some(expected) => verdict.map(|verdict| verdict.expecting(expected)),
+            None => verdict,
+        };
         (plan, command, verdict)
     };
     let seeds = runs.iter().map(|run| Seeds::new(run.plan.seed.0, Some(most))).collect();

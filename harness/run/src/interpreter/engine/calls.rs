@@ -38,7 +38,10 @@ impl Interpreter<'_> {
         if let Some(meter) = &mut self.measurement.meter {
             call.nodes.retain(|node| !meter.sides.separate(open.first, *node));
             if self.clients.is_of_workload(open.thread) {
-                meter.sent(call.process, open.invoked, open.first, open.is_write);
+                let due = meter.sent(call.process, open.invoked, open.first, open.is_write);
+                if open.is_recorded {
+                    self.measurement.observe_due(op.index, due);
+                }
             }
         }
         self.services.observe_invocation(&open);

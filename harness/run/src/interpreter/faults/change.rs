@@ -75,6 +75,11 @@ impl Faults {
                 entry.fault = Some(fault);
                 entry.disruption = Some(disruption.clone());
                 entry.leader = self.leader_for(&disruption).filter(|leader| world.running().contains(leader));
+                let stops_processes = disruption.kind().ends_process() || disruption.kind().pauses();
+                let hits_leader = entry.leader.is_some_and(|leader| disruption.nodes().contains(&leader));
+                if self.leads.is_some() && stops_processes && hits_leader {
+                    self.stopped_leaders.insert(id, self.leader_changes());
+                }
                 self.record_point(&mut entry, &disruption);
                 sink.schedule(&entry)?;
                 if entry.point.as_ref().and_then(Point::message).is_some() {
@@ -153,6 +158,9 @@ impl Faults {
         impact.took_effect |=
             disruption.kind().is_crash() && plan.test_command(TestCommand::Verify).is_some();
         impact.took_effect |= self.failed_requests.cause == Some(id);
+        // A failover is an effect, even if nobody has called the old leader.
+        impact.took_effect |=
+            self.stopped_leaders.remove(&id).is_some_and(|before| before < self.leader_changes());
         // A loss of 0% does all that an experiment asks of it.
         impact.took_effect |= plan.is_experiment()
             && matches!(disruption, Disruption::Links { rule, .. } if *rule == LinkRule::default());

@@ -56,6 +56,8 @@ pub(crate) struct Faults {
     /// The active faults that began at a point.
     at_points: BTreeMap<FaultId, Point>,
     leaders: Leaders,
+    /// For each active fault that has stopped a reported leader, the number of leader changes before it.
+    stopped_leaders: BTreeMap<FaultId, Option<u64>>,
     pub(super) active: BTreeMap<FaultId, Disruption>,
     pub(super) majority: majority::Majority,
     failed_requests: FailedRequests,
@@ -104,6 +106,7 @@ impl Faults {
             roles,
             breakpoints: Breakpoints::default(),
             at_points: BTreeMap::new(),
+            stopped_leaders: BTreeMap::new(),
             active: BTreeMap::new(),
             majority: majority::Majority::default(),
             failed_requests: FailedRequests::default(),

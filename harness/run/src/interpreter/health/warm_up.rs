@@ -101,6 +101,10 @@ pub(crate) fn learn_fallbacks(run: &mut Interpreter<'_>) -> Step<BTreeMap<NodeId
     if servers.len() <= 1 {
         return Ok(BTreeMap::new());
     }
+    // By Maelstrom's rules, each replica must show the final state itself.
+    if run.plan().system.speaks_maelstrom() && run.workload().converges() {
+        return Ok(servers.iter().map(|node| (*node, Fallback::Never)).collect());
+    }
     let mut others = unserved(run, read, &servers, Fallback::Never)?;
     for _ in 1..TRIES {
         run.wait(if others.is_empty() { Duration::ZERO } else { PAUSE })?;

@@ -33,6 +33,8 @@ pub(super) const RECONNECT: Duration = Duration::from_secs(2);
 /// The time between the steady state and the first fault of a measured run. Resource usage is read in this
 /// gap.
 pub const STEADY_MARGIN: Duration = Duration::from_millis(250);
+/// For how many requests a run stores when they were due. Its facts must stay small enough to be read.
+const MAX_DUE_TIMES: usize = 1_000_000;
 
 /// What measures a run. Without a measurement, none of it has any work.
 pub(super) struct Instruments<'a> {
@@ -40,6 +42,8 @@ pub(super) struct Instruments<'a> {
     pub(super) meter: Option<Meter>,
     /// `None` until the measurement has ended.
     pub(super) result: Option<Measurement>,
+    /// See [`Record::due`].
+    due: BTreeMap<u64, Time>,
     /// Collects the figures of the state views.
     views: StateRecorder,
     /// Takes the place of the world while that is busy with a fault.
@@ -48,11 +52,24 @@ pub(super) struct Instruments<'a> {
 
 impl<'a> Instruments<'a> {
     pub(super) fn new(plan: &Plan, nodes: &[NodeId], stand_in: Option<&'a mut dyn World>) -> Instruments<'a> {
-        Instruments { meter: None, result: None, views: StateRecorder::measuring(plan, nodes), stand_in }
+        Instruments {
+            meter: None,
+            result: None,
+            due: BTreeMap::new(),
+            views: StateRecorder::measuring(plan, nodes),
+            stand_in,
+        }
     }
 
     pub(super) fn is_running(&self) -> bool {
         self.meter.is_some()
+    }
+
+    /// Records when the invocation with this index was due.
+    pub(super) fn observe_due(&mut self, index: u64, due: Time) {
+        if self.due.len() < MAX_DUE_TIMES {
+            self.due.insert(index, due);
+        }
     }
 
     pub(super) fn observe_probe(&mut self, at: Time, node: NodeId, probe: &AnyProbe, faults: &Faults) {
@@ -88,6 +105,7 @@ impl<'a> Instruments<'a> {
         if let Some(mut measurement) = self.result {
             self.views.figures(now).iter().for_each(|figures| measurement.add(figures));
             record.measurement = Some(Box::new(measurement));
+            record.due = self.due;
         }
     }
 
@@ -165,7 +183,8 @@ impl Meter {
         }
     }
 
-    pub(super) fn sent(&mut self, process: u64, sent: Time, first: NodeId, is_write: bool) {
+    /// Records a request, and returns when it was due.
+    pub(super) fn sent(&mut self, process: u64, sent: Time, first: NodeId, is_write: bool) -> Time {
         self.sides.sent(self.seen.requests.len(), first);
         self.open.insert(process, self.seen.requests.len());
         let due = self.due.take().unwrap_or(sent).min(sent);
@@ -177,6 +196,7 @@ impl Meter {
             is_mismatch: false,
             is_write,
         });
+        due
     }
 
     pub(super) fn completed(
