@@ -49,6 +49,7 @@ pub mod jobs;
 pub mod linearizable;
 pub mod logs;
 
+pub mod cache;
 pub mod consistency;
 pub mod durability;
 pub mod echo;

@@ -74,7 +74,7 @@ impl ProcessCrash {
         let (mut first_written, mut decided) = (BTreeMap::new(), BTreeMap::new());
         for pair in ops.iter().filter(|pair| !is_mismatch(pair)) {
             let written = match pair.invoke.f.as_str() {
-                "write" => Some(&pair.invoke.value),
+                "write" | "delete" => Some(&pair.invoke.value),
                 "cas" => Some(&pair.invoke.value[1]),
                 _ => None,
             };

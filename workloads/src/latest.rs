@@ -17,7 +17,7 @@ impl LatestWrites {
     /// Records the invocation or the completion of an operation on a register.
     pub(crate) fn update(&mut self, thread: usize, op: &Op) {
         let written = match op.f.as_str() {
-            "write" => Some(&op.value),
+            "write" | "delete" => Some(&op.value),
             "cas" => op.value.get(1),
             _ => None,
         };

@@ -33,3 +33,9 @@ pub(crate) const fn with_lifetime(reads: WorkloadOption, keys: u64, lifetime: u6
 pub(crate) const fn keyed(reads: WorkloadOption, keys: u64) -> [WorkloadOption; 6] {
     with_lifetime(reads, keys, Keys::MAX_OPS)
 }
+
+/// Like [`keyed`], with a share of deletes. Runs vary that only for a system that has opted in.
+pub(crate) const fn with_deletes(reads: WorkloadOption, keys: u64) -> [WorkloadOption; 7] {
+    let [arrivals, reads, keys, skew, lifetime, length] = keyed(reads, keys);
+    [arrivals, reads, keys, skew, lifetime, length, MixOption::Deletes.of(0, (0, 30))]
+}

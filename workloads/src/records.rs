@@ -89,7 +89,7 @@ impl Records {
                 A read may return `null` while a write has not reached its node, but never another value. In \
                 the end, every node must return every acknowledged write. If a node may lag for more than a \
                 second without a fault, set `settle`.",
-        ops: Register::READ_WRITE.ops,
+        ops: Register::SESSIONS.ops,
         requests: Register::READ_WRITE.requests,
         checkers: &["write-once", "stats", "availability"],
         make: || Box::new(Records { is_write_once: true, ..Records::default() }),

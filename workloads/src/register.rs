@@ -1,8 +1,10 @@
-//! Registers: read, write and, where the system has it, compare-and-set.
+//! Registers: read, write and, where the system has them, compare-and-set and delete.
 
 use std::collections::BTreeMap;
 
-use rashomon_core::generator::{Choice, Generator, GeneratorContext, Invocation, Keys, Next, WorkloadOption};
+use rashomon_core::generator::{
+    Choice, Generator, GeneratorContext, Invocation, Keys, Mix, MixOption, Next, WorkloadOption,
+};
 use rashomon_core::rpc::Body;
 use rashomon_core::{Kind, Op, Rng, Value};
 
@@ -21,6 +23,7 @@ use crate::workload::{Request, RequestExample, ValuesPerReply, Workload, Workloa
 /// so for programs, some expect a value that the key does not have. Keys are regularly replaced by new
 /// ones, which limits how many operations with an unknown outcome a checker must consider per key.
 #[derive(Debug)]
+#[expect(clippy::struct_excessive_bools, reason = "they are independent of each other")]
 pub struct Register {
     keys: Keys,
     /// The last value seen on each key.
@@ -32,7 +35,11 @@ pub struct Register {
     /// For a program whose reads may be stale.
     expected: Option<Versions>,
     may_be_stale: bool,
+    /// Whether a read may find nothing at any time, as in a cache.
+    may_miss: bool,
     has_cas: bool,
+    /// The share of deletes among the changes, in percent.
+    deletes: u64,
     /// For a program, the number of `cas` operations on keys with a known value.
     cas_count: Option<u64>,
     /// Whether keys and `from` are always integers, as in the requests of Maelstrom.
@@ -40,8 +47,8 @@ pub struct Register {
 }
 
 const READS: WorkloadOption = Reads.of(50, (10, 90));
-const MANY_KEYS: &[WorkloadOption] = &options::keyed(READS, 200);
-const OPTIONS: &[WorkloadOption] = &options::keyed(READS, 5);
+const MANY_KEYS: &[WorkloadOption] = &options::with_deletes(READS, 200);
+const OPTIONS: &[WorkloadOption] = &options::with_deletes(READS, 5);
 /// One in this many `cas` operations of a program has to fail.
 const FAILING_CAS_ONE_IN: u64 = 4;
 
@@ -57,8 +64,9 @@ impl Register {
                 the operation.\n\n\
                 A register that was never written reads as `null`, which a `cas` can expect with \
                 `from: null`. Such a `cas` may still fail with error 22, because many systems do not \
-                treat a missing value as `null`.",
-        ops: &["read", "write", "cas"],
+                treat a missing value as `null`.\n\n\
+                With the option [`deletes`](#deletes), clients also delete registers.",
+        ops: &["read", "write", "cas", "delete"],
         requests: &[
             RequestExample {
                 request: r#"{"type":"read","key":"0"}"#,
@@ -76,7 +84,7 @@ impl Register {
         options: OPTIONS,
         checkers: &["linearizable-register", "stats", "availability"],
         make: || Box::new(Register::new()),
-        implies: &["read-write", "write-once"],
+        implies: &["read-write", "write-once", "cache"],
         values_per_reply: Some(ValuesPerReply::Fixed(1)),
         fields: &[
             Field::required("value").signed(),
@@ -94,7 +102,7 @@ impl Register {
                 `register` supports it too.\n\n\
                 As in `register`, reads must not be stale, and a register that was never written reads \
                 as `null`.",
-        ops: &["read", "write"],
+        ops: &["read", "write", "delete"],
         requests: &[
             RequestExample {
                 request: r#"{"type":"read","key":"0"}"#,
@@ -106,7 +114,7 @@ impl Register {
             },
         ],
         make: || Box::new(Register { has_cas: false, ..Register::new() }),
-        implies: &["write-once"],
+        implies: &["write-once", "cache"],
         ..Register::INFO
     };
 
@@ -131,8 +139,24 @@ impl Register {
                 A node may need to know what a client has already seen at other nodes. For that, a reply \
                 can have a field `context` of any type, such as a version. The client sends the same \
                 `context` with its next request for that key, to whichever node it asks.",
+        ops: &["read", "write"],
+        options: &options::keyed(READS, 5),
+        implies: &["write-once"],
         checkers: &["session-guarantees", "stats", "availability"],
         make: || Box::new(Register { may_be_stale: true, has_cas: false, ..Register::new() }),
+        fields: &[Field::unique("value")],
+        ..Register::READ_WRITE
+    };
+
+    /// Registers that may forget their values at any time.
+    pub const CACHE: WorkloadInfo = WorkloadInfo {
+        name: "cache",
+        summary: "read and write entries that may be missing at any time, but are never outdated",
+        notes: "A read may always miss, and then returns `null`. It must not return a value that a completed \
+                write or [delete](#deletes) has replaced. If no read hits, the verdict is `unknown`.",
+        checkers: &["cache", "stats", "availability"],
+        make: || Box::new(Register { may_miss: true, has_cas: false, ..Register::new() }),
+        implies: &[],
         fields: &[Field::unique("value")],
         ..Register::READ_WRITE
     };
@@ -147,7 +171,9 @@ impl Register {
             latest: None,
             expected: None,
             may_be_stale: false,
+            may_miss: false,
             has_cas: true,
+            deletes: 0,
             cas_count: None,
             has_only_integers: false,
         }
@@ -165,6 +191,7 @@ impl Register {
         let key = ("key", key);
         match &*invocation.f {
             "read" => Request::new("read", [key]).read_only(),
+            "delete" => Request::new("delete", [key]),
             "write" => Request::new("write", [key, ("value", invocation.value.clone())]),
             _ => Request::new(
                 "cas",
@@ -183,6 +210,7 @@ impl Register {
                     _ => Err("`value` is not an integer or null".to_owned()),
                 }
             }
+            "delete" => expect_type(reply, "delete_ok").map(|()| Value::Null),
             "write" => expect_type(reply, "write_ok").map(|()| invocation.value.clone()),
             _ => expect_type(reply, "cas_ok").map(|()| invocation.value.clone()),
         }
@@ -198,18 +226,21 @@ impl Default for Register {
 impl Generator<Invocation> for Register {
     fn next(&mut self, context: &mut GeneratorContext<'_>) -> Next<Invocation> {
         let mut key = self.keys.draw(context.rng);
-        let (choice, mut may_cas) = (self.keys.choose(context.rng), self.has_cas);
+        let (choice, mut is_new_key) = (self.keys.choose(context.rng), false);
         if let Some(guard) = &mut self.guard {
             if choice.is_read() {
                 key = guard.key_to_read(key, &self.keys, context.rng);
             } else if let Some(new) = guard.key_to_write(&key, &self.keys, context.rng) {
-                (key, may_cas) = (new, false);
+                (key, is_new_key) = (new, true);
             }
         }
         let old = self.seen.get(&key).and_then(Value::as_i64);
         let invocation = match choice {
             Choice::Read(_) => Invocation::new("read", key, Value::Null),
-            Choice::Write(60..) if may_cas => {
+            Choice::Write(share) if share < self.deletes && !is_new_key => {
+                Invocation::new("delete", key, Value::Null)
+            }
+            Choice::Write(60..) if self.has_cas && !is_new_key => {
                 let to = self.numbers.draw_after(old, context.rng);
                 let from = old.map(|old| if self.must_cas_fail() { to + 1 } else { old });
                 // No client writes 0, so a key that is still missing has to refuse it.
@@ -232,7 +263,7 @@ impl Generator<Invocation> for Register {
         self.expected.iter_mut().for_each(|expected| expected.update(thread, op, &self.keys));
         let seen = match (op.kind, op.f.as_str()) {
             (Kind::Info, _) => return self.keys.info(key),
-            (Kind::Ok, "read" | "write") => &op.value,
+            (Kind::Ok, "read" | "write" | "delete") => &op.value,
             (Kind::Ok, "cas") if op.value != false => &op.value[1],
             (Kind::Invoke | Kind::Fail | Kind::Ok, _) => return,
         };
@@ -261,6 +292,15 @@ impl Workload for Register {
         (invocation.f == "cas" && !invocation.value[0].is_null()).then_some(Value::Bool(false))
     }
 
+    fn is_write(&self, invocation: &Invocation) -> bool {
+        matches!(&*invocation.f, "write" | "cas")
+    }
+
+    fn set_mix(&mut self, mix: Mix) {
+        self.keys.set_mix(mix);
+        self.deletes = mix.get(MixOption::Deletes).unwrap_or(self.deletes);
+    }
+
     fn read_back(&self, write: &Invocation) -> Option<Invocation> {
         Some(Invocation::new("read", write.key.clone()?, Value::Null))
     }
@@ -273,7 +313,7 @@ impl Workload for Register {
         self.numbers.has_mixed_lengths = true;
         self.cas_count = Some(0);
         self.guard = Some(OverwriteGuard::default());
-        self.latest = (!self.may_be_stale).then(LatestWrites::default);
+        self.latest = (!self.may_be_stale && !self.may_miss).then(LatestWrites::default);
     }
 
     fn observe_crash(&mut self) {

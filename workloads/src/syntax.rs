@@ -6,7 +6,7 @@
 
 use std::collections::BTreeSet;
 
-use rashomon_core::generator::Invocation;
+use rashomon_core::generator::{Invocation, MixOption};
 use rashomon_core::rpc::{Body, RequestExample};
 use rashomon_core::{Value, unknown};
 
@@ -111,7 +111,9 @@ impl Syntax {
     /// The syntax of each operation that has a request example.
     pub fn of(info: &WorkloadInfo) -> Vec<Syntax> {
         let workload = (info.make)();
-        info.requests.iter().filter_map(|example| Syntax::derive(info, workload.as_ref(), *example)).collect()
+        let has_deletes = info.options.iter().any(|one| one.option == MixOption::Deletes);
+        let examples = info.requests.iter().chain(has_deletes.then_some(&RequestExample::DELETE));
+        examples.filter_map(|example| Syntax::derive(info, workload.as_ref(), *example)).collect()
     }
 
     /// An operation whose value is an object with these fields, each with an example of its type.

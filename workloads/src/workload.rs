@@ -373,6 +373,7 @@ pub fn all() -> &'static [WorkloadInfo] {
         Register::READ_WRITE,
         Register::MANY,
         Register::SESSIONS,
+        Register::CACHE,
         Records::WRITE_ONCE,
         Set::INFO,
         RemovalSet::INFO,
@@ -600,7 +601,7 @@ mod tests {
             let (name, summary, allowed) = (one.option.name(), one.option.summary(), one.option.allowed());
             writeln!(text, "| `{name}` | {summary} | {allowed} | {} |", one.describe()).unwrap();
         }
-        assert_eq!(Transactions::APPEND.options.len(), MixOption::ALL.len(), "the table has all options");
+        assert_eq!(Transactions::APPEND.options.len() + 1, MixOption::ALL.len(), "only `deletes` is missing");
         text += "\nEvery workload has `arrivals`. Only transactions have the last three options.\n\n\
                  | workloads | `reads` | `keys` | `key-lifetime` |\n|---|---|---|---|\n";
         let mut rows: Vec<(Vec<String>, String)> = Vec::new();
@@ -617,7 +618,19 @@ mod tests {
         for (names, cells) in rows {
             writeln!(text, "| {} | {cells} |", names.join(", ")).unwrap();
         }
-        text
+        let (RequestExample { request, reply }, allowed) =
+            (RequestExample::DELETE, MixOption::Deletes.allowed());
+        text + &format!(
+            "\n### Deletes\n\n\
+             Data that comes back after a delete is a classic bug of tombstones, repairs and snapshots. In \
+             `register`, `read-write`, `many-registers` and `cache`, the option `deletes` is the share of \
+             deletes among the changes, from {allowed}. The request is `{request}`, and its reply `{reply}`. \
+             A deleted register reads as `null`.\n\n\
+             A system gets no deletes unless it opts in. In a system file, [define the request](clients.md#deletes) \
+             and set `workload-options.deletes = \"10%\"` in `[defaults]`. A system in Rust sets `deletes` in its \
+             `SystemInfo`, and sweeps then vary the share. `compare` sends deletes only if you set the option. \
+             Programs for Maelstrom never get one.\n"
+        )
     }
 
     /// `docs/reference/workloads.md`, made from the list of workloads.

@@ -52,6 +52,7 @@ pub(super) fn by_key(history: &History) -> BTreeMap<String, Accesses<'_>> {
             }
             "cas" if *result == false => {}
             "cas" => add(key, "write", &invoke.value[1]),
+            "delete" => add(key, "write", &Value::Null),
             "read" => add(key, "read", result),
             // A record is a register that is written once, and a fetch only has to find it.
             "create" => add(key, "write", &Value::Bool(true)),

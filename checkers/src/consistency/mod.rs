@@ -140,8 +140,18 @@ impl Accesses<'_> {
 
     /// The writes that a read of a register lacks.
     fn newer_than(&self, read: &Read<'_>) -> BTreeMap<usize, Time> {
-        let first = match self.written_by.get(&read.value.to_string()) {
-            Some(latest) => self.writes.partition_point(|write| write.invoked <= *latest),
+        let written = if read.value.is_null() {
+            // Each delete writes this value again.
+            let earlier = self.writes.iter().take_while(|write| write.invoked <= read.ended);
+            earlier
+                .filter(|write| write.value == "null")
+                .map(|write| write.acknowledged.unwrap_or(Time::MAX))
+                .max()
+        } else {
+            self.written_by.get(&read.value.to_string()).copied()
+        };
+        let first = match written {
+            Some(latest) => self.writes.partition_point(|write| write.invoked <= latest),
             None if read.value.is_null() => 0,
             // A value that was never written is a violation, but has no age.
             None => self.writes.len(),

@@ -19,6 +19,8 @@ pub(super) struct Proof {
 enum Role {
     /// It may lead to that state.
     Source,
+    /// It empties a register that began empty.
+    Deletes,
     /// It leads to another state.
     Overwrites,
     /// It finds another state.
@@ -44,10 +46,12 @@ pub(super) fn proof(prefix: &KeyHistory, culprit: usize) -> Option<Proof> {
     if !prefix.is_register() {
         return None;
     }
+    let empty = Some(prefix.initial).filter(|initial| prefix.object.show(*initial).is_null());
     after_last_source(prefix, culprit, state == prefix.initial, |op| {
         let effect = prefix.operations[op].effect;
         match (effect.resulting_state(), effect.required_state()) {
             (Some(written), _) if written == state => Role::Source,
+            (Some(written), _) if Some(written) == empty => Role::Deletes,
             (Some(_), _) => Role::Overwrites,
             (None, Some(found)) if found != state => Role::FindsOther,
             (None, _) => Role::Unrelated,
@@ -85,8 +89,8 @@ fn after_last_source(
         None => return Some(Proof { ops: vec![culprit], since: None }),
     };
     let between = (first..culprit).filter(|op| operations[*op].ret < operations[culprit].call);
-    // "9 was written" is simpler evidence than "9 was read".
+    // A delete says most about the cause, and "9 was written" is simpler evidence than "9 was read".
     let with_role = |wanted| between.clone().find(|op| role(*op) == wanted);
-    let newer = with_role(Role::Overwrites).or_else(|| with_role(Role::FindsOther))?;
+    let newer = [Role::Deletes, Role::Overwrites, Role::FindsOther].into_iter().find_map(with_role)?;
     Some(Proof { ops: vec![newer, culprit], since: Some(operations[newer].call) })
 }

@@ -4,6 +4,7 @@ use rashomon_core::Value;
 
 use super::{CheckerEntry, Setup};
 use crate::Checker;
+use crate::cache::Cache;
 use crate::collections::counters::{self, EventualCounter};
 use crate::collections::queues::{TotalQueue, UnorderedQueue};
 use crate::collections::records::{Records, WriteOnce};
@@ -181,6 +182,7 @@ pub(super) static CHECKERS: &[CheckerEntry] = &[
         .of("record")
         .on(Data::Registers),
     CheckerEntry::new("write-once", |_| Box::new(WriteOnce)).provisional(&["lost-write"]).on(Data::Registers),
+    CheckerEntry::new("cache", |_| Box::new(Cache)).by_key(),
     CheckerEntry::new("echo", |_| Box::new(Echo)),
     // Agreement.
     CheckerEntry::new("consensus", |_| Box::new(Consensus)).provisional(&["never-learned"]).by_key(),

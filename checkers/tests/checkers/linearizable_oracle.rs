@@ -25,9 +25,15 @@ fn register(values: u8) -> impl Fn(u8, u8, u8) -> (&'static str, Value, Value) {
     }
 }
 
+/// Unique values, but a quarter of the operations are deletes.
+fn register_with_deletes() -> impl Fn(u8, u8, u8) -> (&'static str, Value, Value) {
+    let unique = unique_register(0);
+    move |f, one, two| if two % 4 == 0 { ("delete", Value::Null, Value::Null) } else { unique(f, one, two) }
+}
+
 fn apply_register(state: &mut Value, f: &str, argument: &Value) -> Value {
     match f {
-        "write" => *state = argument.clone(),
+        "write" | "delete" => *state = argument.clone(),
         "cas" if argument[0] != *state => return Value::Bool(false),
         "cas" => *state = argument[1].clone(),
         _ => {}
@@ -122,6 +128,12 @@ proptest! {
     #[test]
     fn nearly_valid_registers_with_unique_values(choices in choices(12)) {
         let history = observe(5, 12, &choices, Value::Null, unique_register(0), apply_register);
+        assert_agreement(&Register::cas(), &history)?;
+    }
+
+    #[test]
+    fn registers_with_deletes(choices in choices(12)) {
+        let history = observe(5, 12, &choices, Value::Null, register_with_deletes(), apply_register);
         assert_agreement(&Register::cas(), &history)?;
     }
 

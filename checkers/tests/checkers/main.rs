@@ -22,6 +22,7 @@ mod counters;
 mod critical_sections;
 mod critical_sections_oracle;
 mod custom;
+mod deletes;
 mod effects;
 mod effects_mesh;
 mod effects_oracle;

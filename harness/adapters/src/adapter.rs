@@ -28,6 +28,11 @@ pub trait Adapter: Debug + Send + Sync {
     /// Checks that clients can send requests like `example`. The error says what the system file lacks.
     fn expresses(&self, example: &RequestExample<'_>) -> Result<(), AdapterError>;
 
+    /// Whether its `cas` compares versions that begin again after a delete.
+    fn reuses_versions(&self) -> bool {
+        false
+    }
+
     /// Whether a request starts a job that finishes later.
     fn has_jobs(&self) -> bool {
         false
@@ -135,6 +140,19 @@ impl ClientProtocol {
         }
         let (_, read) = ADAPTERS.iter().find(|(name, _)| *name == kind).ok_or(not_known)?;
         Ok((timeout, ClientProtocol::Adapter(read(table, &RequestTypes::of(examples))?), None))
+    }
+
+    /// Why clients cannot delete a register, if they cannot.
+    pub fn delete_obstacle(&self) -> Option<String> {
+        match self {
+            ClientProtocol::Maelstrom(_) => Some("Maelstrom's protocol has no such request".to_owned()),
+            other => other.expresses(&RequestExample::DELETE).err().map(|error| error.to_string()),
+        }
+    }
+
+    /// See [`Adapter::reuses_versions`].
+    pub fn reuses_versions(&self) -> bool {
+        matches!(self, ClientProtocol::Adapter(adapter) if adapter.reuses_versions())
     }
 
     /// Checks that clients can send requests like `example`. The error says what the system file lacks.

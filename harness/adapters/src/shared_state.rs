@@ -8,7 +8,7 @@ use std::time::{Duration, Instant};
 use rashomon_core::client::Attempt;
 use rashomon_core::rpc::{ErrorCode, RpcError};
 
-use crate::http::UsualPages;
+use crate::http::{UsualPages, Versions};
 use crate::requests::RequestType;
 use crate::zookeeper::Sessions;
 
@@ -29,6 +29,7 @@ pub struct SharedState {
     hosts: Arc<Mutex<Hosts>>,
     pages: Arc<Mutex<UsualPages>>,
     seen: Arc<Mutex<BTreeSet<Seen>>>,
+    versions: Arc<Mutex<Versions>>,
 }
 
 /// Something that a reply has shown, and that decides what later replies mean. The first field names the type
@@ -74,6 +75,10 @@ impl SharedState {
 
     pub(crate) fn pages(&self) -> MutexGuard<'_, UsualPages> {
         self.pages.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    pub(crate) fn versions(&self) -> MutexGuard<'_, Versions> {
+        self.versions.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// Registers the names and the published ports of a node. Each pair has the port at `localhost` and the

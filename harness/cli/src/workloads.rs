@@ -64,7 +64,7 @@ pub use rashomon_workloads::{KeyedWorkload, Request, RequestExample, Workload, W
 ///
 /// let register = *by_name("register").unwrap();
 /// let audited = WorkloadInfo { name: "audited-register", checkers: &["audit", "stats"], ..register };
-/// assert_eq!(audited.ops, ["read", "write", "cas"]);
+/// assert_eq!(audited.ops, ["read", "write", "cas", "delete"]);
 /// ```
 ///
 pub use rashomon_workloads::by_name;

@@ -62,6 +62,12 @@ pub struct RequestExample<'a> {
     pub reply: &'a str,
 }
 
+impl RequestExample<'static> {
+    /// The request that deletes a register. Only a system that opts in gets it.
+    pub const DELETE: RequestExample<'static> =
+        RequestExample { request: r#"{"type":"delete","key":"0"}"#, reply: r#"{"type":"delete_ok"}"# };
+}
+
 /// Maelstrom's error codes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 #[non_exhaustive]

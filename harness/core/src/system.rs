@@ -213,6 +213,8 @@ pub struct SystemInfo {
     /// The supported workloads, the default first. Without any, no client sends requests, and a run checks
     /// the invariants.
     pub workloads: &'static [&'static str],
+    /// Whether the system serves `delete` in the workloads for registers. Sweeps then also send deletes.
+    pub deletes: bool,
     /// Whether the system answers a repeated (session, sequence) from memory instead of running it twice.
     pub sessions: bool,
     /// Whether a node answers every request sooner or later, even a bad one, unless its process ends first. A
@@ -274,6 +276,7 @@ impl SystemInfo {
         nodes: 5,
         roles: &[RoleInfo::PEER],
         workloads: &[],
+        deletes: false,
         sessions: false,
         always_answers: false,
         scenarios: &[],

@@ -23,6 +23,10 @@ pub struct ProgramInfo {
     pub(crate) defaults: Defaults,
     /// The container images that the program uses.
     pub images: Vec<UsedImage>,
+    /// Why its clients cannot delete a register, if they cannot.
+    pub(crate) delete_obstacle: Option<String>,
+    /// Whether its `cas` could mistake a register that was deleted and written again for the old one.
+    pub(crate) reuses_versions: bool,
     /// Whether a role runs as another user.
     pub has_user: bool,
     /// Whether its nodes can be only on the `tun` network, like containers.

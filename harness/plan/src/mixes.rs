@@ -128,15 +128,38 @@ pub(super) fn check_defaults(options: &Map<String, Value>, system: &System) -> R
 
 /// Reads the options of the workload. Drops those of a system file or a seed that are meant for another.
 pub(super) fn resolve(layers: &Layers, system: &System, workload: &str) -> Result<Mix, PlanError> {
+    let is_experiment =
+        layers.iter().any(|layer| layer.fields.measure.is_some_and(|measure| measure.experiment));
     let mut mix = Mix::default();
     for (name, Sourced { value, origin }) in layers.table(|fields| &fields.workload_options) {
         if origin.is_command() || has_option(system, workload, name) {
             let (option, value) =
                 parse(name, value, system, workload).map_err(|reason| wrong_option(origin, name, reason))?;
+            if option == MixOption::Deletes && value > 0 {
+                // The columns of a comparison must get the same requests.
+                if is_experiment && !origin.is_command() {
+                    continue;
+                }
+                check_deletes(system, workload).map_err(|reason| wrong_option(origin, name, reason))?;
+            }
             mix = mix.with(option, value);
         }
     }
     Ok(mix)
+}
+
+/// Refuses deletes for a system that cannot get them in this workload.
+fn check_deletes(system: &System, workload: &str) -> Result<(), String> {
+    let has_cas = system.workload(workload).is_some_and(|info| info.ops.contains(&"cas"));
+    let reason = match &system.declared.delete_obstacle {
+        _ if !system.kind.is_program() && !system.deletes => "it has no request `delete`",
+        Some(obstacle) => obstacle,
+        None if has_cas && system.declared.reuses_versions => {
+            "its `cas` compares versions, which begin again after a delete; use the workload read-write"
+        }
+        None => return Ok(()),
+    };
+    Err(format!("{} cannot get deletes: {reason}", system.name))
 }
 
 /// The rate of a plan with this mix.
@@ -183,6 +206,7 @@ impl Plan {
                 MixOption::Arrivals if !self.mixes.unpaced || self.has_queue() => {
                     range.1 = range.1.min(Arrivals::Bursts as u64);
                 }
+                MixOption::Deletes if !self.system.deletes => *range = (0, 0),
                 MixOption::Reads if self.has_queue() => range.0 = *default,
                 _ => {}
             }

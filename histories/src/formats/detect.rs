@@ -246,7 +246,7 @@ fn data_type_checker(operations: &Operations<'_>) -> Option<&'static str> {
         Some(if has_tokens { "linearizable-fenced-mutex" } else { "linearizable-mutex" })
     } else {
         let by_names: [(&[&str], &str); _] = [
-            (&["read", "write", "cas"], "linearizable-register"),
+            (&["read", "write", "cas", "delete"], "linearizable-register"),
             (&["get", "put", "append"], "linearizable-kv"),
             (&["add", "read"], "set"),
             (&["add", "remove", "contains"], "linearizable-element-set"),

@@ -16,5 +16,5 @@ pub(super) fn needs_result(f: &str) -> bool {
 
 /// Whether a success of this operation may show something of the state.
 pub(super) fn observes(f: &str) -> bool {
-    !UPDATES.contains(&f) && f != "release"
+    !UPDATES.contains(&f) && !["release", "delete"].contains(&f)
 }

@@ -13,6 +13,8 @@ for request in map(json.loads, sys.stdin):
     reply = {"type": request["type"] + "_ok", "in_reply_to": request["msg_id"]}
     if request["type"] == "write":
         db.execute("replace into registers values (:key, :value)", request)
+    elif request["type"] == "delete":
+        db.execute("delete from registers where key = :key", request)
     else:
         [[reply["value"]]] = db.execute("select max(value) from registers where key = :key", request)
     print(json.dumps(reply), flush=True)

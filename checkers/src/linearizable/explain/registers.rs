@@ -6,6 +6,9 @@ use super::explainer::{Explainer, Explanation, GENERAL, Unwritten, times};
 use crate::linearizable::Effect;
 use crate::linearizable::key_history::{NEVER, Operation};
 
+/// The name if a value has come back after its delete.
+const RESURRECTED: &str = "resurrected-value";
+
 impl Explainer<'_> {
     /// Explains the violation of a register.
     pub(super) fn register(&self) -> Result<Explanation, HistoryError> {
@@ -48,7 +51,13 @@ impl Explainer<'_> {
 
     /// The name if the culprit has found a value that had been replaced.
     fn name_of_old_value(&self) -> &'static str {
-        if matches!(self.culprit.effect, Effect::Cas(..)) { "lost-update" } else { "stale-read" }
+        let has_value = self.culprit.effect.required_state() != Some(self.history.initial);
+        let is_earlier_delete = |other: &Operation| other.ret < self.culprit.call && self.is_delete(other);
+        match self.culprit.effect {
+            _ if has_value && self.core.iter().any(is_earlier_delete) => RESURRECTED,
+            Effect::Cas(..) => "lost-update",
+            _ => "stale-read",
+        }
     }
 
     /// Several updates replaced the same version.
@@ -86,7 +95,7 @@ impl Explainer<'_> {
             "{name} found the old value {value}, although {newer_name} had completed before it began and nothing wrote \
              {value} after that"
         );
-        let is_lost = read.effect.is_read_only() && self.is_lost(newer, state);
+        let is_lost = read.effect.is_read_only() && !self.is_delete(newer) && self.is_lost(newer, state);
         Some(Explanation::new(if is_lost { "lost-write" } else { self.name_of_old_value() }, because))
     }
 
@@ -137,6 +146,10 @@ impl Explainer<'_> {
             self.full_name(&self.culprit)
         );
         Some(Explanation::new(self.name_of_old_value(), because))
+    }
+
+    fn is_delete(&self, operation: &Operation) -> bool {
+        self.pair(operation).invoke.f == "delete"
     }
 
     /// A text was appended before the read began, but its result lacks it.

@@ -14,7 +14,7 @@ use crate::values::{ValueId, ValueTable};
 /// A register that is read, written and, where allowed, compared and set.
 ///
 /// Operations, as `f` and value: `read` with the value read when `ok`; `write` with the value to store; `cas`
-/// with `[from, to]`.
+/// with `[from, to]`; `delete`, which stores `null`.
 ///
 /// A cas whose comparison failed is `ok` with the result `false`, which shows that the value was not `from`.
 /// Some tools record it as a `fail`. That constrains nothing, since `fail` also covers a cas that was never
@@ -92,6 +92,7 @@ impl DataType for Register {
                 Some(value) => Some(RegisterAction::Read(self.values.intern(value))),
             }),
             "write" => Ok(Some(RegisterAction::Write(self.values.intern(argument)))),
+            "delete" => Ok(Some(RegisterAction::Write(self.values.intern(&Value::Null)))),
             "cas" if self.has_cas => {
                 let Some([from, to]) = argument.as_array().map(Vec::as_slice) else {
                     return Err(format!("the value of a cas is [from, to], not {argument}"));

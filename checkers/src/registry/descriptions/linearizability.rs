@@ -9,11 +9,11 @@ pub(super) const DESCRIPTIONS: &[Description] = &[
         notes: "Each operation must appear to take effect at one instant between its call and its return, \
             and the order of these instants must explain all results.",
         operations: "`read` -> value; `write` value; `cas` [from, to], which may return `false` if the \
-            value was not `from`.",
-        indeterminate: "a `write` or `cas` takes effect at one instant after its call, or never. A `read` \
+            value was not `from`; `delete`, which stores null.",
+        indeterminate: "a `write`, `cas` or `delete` takes effect at one instant after its call, or never. A `read` \
             has no result to check.",
         anomalies: "stale-read, lost-write, lost-update, dirty-read, garbage-read, future-read; \
-            nonlinearizable if none of these patterns fits.",
+            resurrected-value if a value is back after its delete; nonlinearizable if none of these patterns fits.",
         source: "Herlihy and Wing 1990; Gibbons and Korach 1997.",
     },
     Description {

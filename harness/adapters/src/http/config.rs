@@ -15,6 +15,7 @@ use super::body::{Conditions, ErrorRules};
 use super::login::{LOGIN, LoginEndpoint, Session, TOKEN};
 use super::pages::PageEndpoint;
 use super::selector::Selector;
+use super::versions::{self, VERSION, VersionPlace};
 use crate::adapter::{Adapter, Expand, HTTP_HOST, HTTP_PORT};
 use crate::address::Address;
 use crate::client_keys::{HTTP, HTTP_REQUEST};
@@ -49,6 +50,8 @@ pub(crate) struct HttpClient {
     pub(crate) requests: BTreeMap<String, HttpRequest>,
     /// Whether clients send the request `login` by themselves.
     logs_in: bool,
+    /// Whether replies have versions, which a `cas` then sends.
+    pub(super) has_versions: bool,
     /// The prefixes and suffixes that requests add to a value, as in `user{value}@example.com`.
     affixes: Vec<(String, String)>,
 }
@@ -73,6 +76,8 @@ pub(crate) struct HttpRequest {
     pub(super) known: RequestType,
     /// Where each field of the reply is found.
     pub(super) fields: BTreeMap<String, Selector>,
+    /// Where the reply has the version of a register.
+    pub(super) version: Option<VersionPlace>,
     /// The location in the file, for error messages.
     pub(super) place: String,
 }
@@ -121,8 +126,14 @@ impl HttpClient {
             fail = field.list()?.iter().map(|status| status.number(300..600)).collect::<Result<_, _>>()?;
             fail_place = field.place();
         }
+        let gives_version = |field: Field| {
+            types.get(&field, &HTTP).is_ok_and(|known| may_give_version(&field, known))
+                && field.table("").is_ok_and(|keys| keys.has(VERSION))
+        };
+        let has_versions = table.clone().rest().any(gives_version);
         let read = |field: Field| {
             let mut known = types.get(&field, &HTTP)?.clone();
+            known.fields.extend((has_versions && field.name == "cas").then(|| VERSION.to_owned()));
             known.fields.extend(token.map(str::to_owned));
             Ok((field.name.clone(), HttpRequest::read(&field, &known, headers.clone())?))
         };
@@ -152,6 +163,7 @@ impl HttpClient {
             any_status,
             requests,
             logs_in: login.is_some(),
+            has_versions,
             affixes,
         })
     }
@@ -228,6 +240,8 @@ impl HttpRequest {
                 fields.insert(reply.clone(), Selector::read(&field, &field.text()?)?);
             }
         }
+        let version = if may_give_version(field, known) { table.take_other(VERSION) } else { None };
+        let version = version.as_ref().map(VersionPlace::read).transpose()?;
         let headers = read_headers(&mut table, &placeholders, common)?;
         let port = table.read("port", |port| port.number(1..u16::MAX))?;
         if known.is_open {
@@ -251,6 +265,7 @@ impl HttpRequest {
             eventually,
             known: known.clone(),
             fields,
+            version,
             place: field.place(),
         };
         if !request.eventually.is_empty() && !request.is_fetch() {
@@ -282,6 +297,11 @@ impl HttpBody {
     }
 }
 
+/// Whether `field` defines a request of the workloads for registers.
+fn may_give_version(field: &Field, known: &RequestType) -> bool {
+    !known.is_open && versions::REQUESTS.contains(&field.name.as_str())
+}
+
 /// The texts before and after the value in a template such as `user{value}@example.com`.
 fn affixes(template: &Template) -> Option<(String, String)> {
     let is_value = matches!(template.placeholders().collect::<Vec<_>>()[..], ["value" | "element"]);
@@ -311,6 +331,7 @@ impl Adapter for HttpClient {
         let (kind, mut needed) = RequestType::of(example);
         let request = defined(&self.requests, &kind)?;
         needed.fields.insert(TOKEN.to_owned());
+        needed.fields.extend(self.has_versions.then(|| VERSION.to_owned()));
         // With `eventually`, no reply field is required: whether a job finishes can be checked without its
         // value.
         needed.reply_fields.retain(|_| request.eventually.is_empty());

@@ -11,7 +11,9 @@ mod reply;
 mod selector;
 mod status;
 mod stream;
+mod versions;
 
+use std::borrow::Cow;
 use std::error::Error as _;
 use std::fmt;
 use std::future::poll_fn;
@@ -44,6 +46,8 @@ pub(crate) use pages::UsualPages;
 use reply::HttpReply;
 pub use status::http_status;
 use stream::Stream;
+use versions::VERSION;
+pub(crate) use versions::Versions;
 
 /// One node of a program, over HTTP.
 #[derive(Clone, Debug)]
@@ -113,10 +117,14 @@ impl Protocol for Http {
             let text = format!("the system file has no request `{kind}`");
             return Ok(Attempt::Error(RpcError::new(ErrorCode::NotSupported, text)));
         };
+        let Some(request) = &self.with_version(kind, request) else {
+            let text = "not sent: no reply has given a version of the expected value";
+            return Ok(Attempt::Error(RpcError::new(ErrorCode::TxnConflict, text)));
+        };
         let sent =
             self.session.as_ref().filter(|_| kind != LOGIN).map(|session| session.credentials().clone());
         let with_token: Option<Body> = sent.as_ref().map(|sent| {
-            request.clone().into_iter().chain([(TOKEN.to_owned(), sent.token.clone().into())]).collect()
+            Body::clone(request).into_iter().chain([(TOKEN.to_owned(), sent.token.clone().into())]).collect()
         });
         let is_page = self.client.any_status && self.session.is_none() && expressed.expect.is_empty();
         let redirect = if is_page { Redirect::of(request) } else { None };
@@ -168,6 +176,13 @@ impl Protocol for Http {
             (None, _) => reply.classify(expressed, &self.client, &self.shared),
         };
         self.record_acceptance(kind, expressed, &reply, &result);
+        if let Ok(Attempt::Reply(body)) = &result
+            && self.client.has_versions
+            && versions::REQUESTS.contains(&kind)
+        {
+            let version = expressed.version.as_ref().and_then(|place| place.find(&reply));
+            self.shared.versions().observe(request, body, version);
+        }
         let kind = match status.as_u16() {
             429 => ReasonKind::Throttled,
             500 => ReasonKind::Indeterminate,
@@ -180,6 +195,16 @@ impl Protocol for Http {
 }
 
 impl Http {
+    /// Adds the version to a `cas` that needs one. `None` if there is none to send.
+    fn with_version<'r>(&self, kind: &str, request: &'r Body) -> Option<Cow<'r, Body>> {
+        let mut request = Cow::Borrowed(request);
+        if kind == "cas" && self.client.has_versions {
+            let version = self.shared.versions().for_cas(&request)?;
+            request.to_mut().insert(VERSION.to_owned(), version);
+        }
+        Some(request)
+    }
+
     /// Records whether the server has accepted or rejected this type of request. Constant rejections point to
     /// a mistake in the system file.
     fn record_acceptance(

@@ -107,6 +107,13 @@ impl HttpReply<'_> {
             202 if expressed.is_fetch() => return reply(PENDING, self.line().into()),
             204 | 404 | 410 if expressed.is_fetch() => return reply(MISSING, self.line().into()),
             204 | 404 if reads_value => return missing(place),
+            // The key did not exist, or the path is wrong. Either way the request has had no effect.
+            404 | 410 if known.reply == "delete_ok" && !known.is_open && fields.is_empty() => {
+                return Ok(Attempt::Error(RpcError::new(
+                    ErrorCode::PreconditionFailed,
+                    self.with_place(place),
+                )));
+            }
             200..300 => {}
             _ => return Err(self.to_string().into()),
         }

@@ -55,6 +55,10 @@ impl Adapter for ZooKeeperClient {
         needed.is_among(&kind, &super::REQUESTS).map_err(AdapterError::Request)
     }
 
+    fn reuses_versions(&self) -> bool {
+        true
+    }
+
     fn endpoint(
         self: Arc<Self>,
         expand: Expand<'_>,

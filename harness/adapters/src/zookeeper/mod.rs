@@ -23,8 +23,9 @@ use config::ZooKeeperRead;
 pub(crate) use sessions::Sessions;
 
 /// The requests that these clients can express: the type, and the names of the fields in alphabetical order.
-pub(crate) const REQUESTS: [&str; 10] = [
+pub(crate) const REQUESTS: [&str; 11] = [
     "read key",
+    "delete key",
     "write key value",
     "cas from key to",
     "connect former",
@@ -48,6 +49,7 @@ const NODE_EXISTS: i32 = -110;
 
 /// Types of requests.
 const CREATE: i32 = 1;
+const DELETE: i32 = 2;
 const GET_DATA: i32 = 4;
 const SET_DATA: i32 = 5;
 const SYNC: i32 = 9;
@@ -122,6 +124,13 @@ impl Protocol for ZooKeeper {
                 let seen = connection.write(&path, &rashomon_user_text::plain(field("value"))).await?;
                 self.shared.note(field("session").as_u64().unwrap_or_default(), seen);
                 Ok(success("write_ok", []))
+            }
+            Some("delete") => {
+                connection
+                    .change(DELETE, Frame::default().text(&path).int(-1))
+                    .await?
+                    .accepted(&[NO_NODE])?;
+                Ok(success("delete_ok", []))
             }
             Some("cas") => connection.cas(&path, field("from"), field("to")).await,
             _ => {

@@ -15,8 +15,8 @@ use rashomon_core::rpc::{Body, ErrorCode, RpcError};
 use serde_json::json;
 
 use super::{
-    CREATE, Credentials, Frame, GET_DATA, NO_NODE, NODE_EXISTS, PERSISTENT, Reader, Reply, SET_DATA, SYNC,
-    ZooKeeper, ZooKeeperConnection, create,
+    CREATE, Credentials, DELETE, Frame, GET_DATA, NO_NODE, NODE_EXISTS, PERSISTENT, Reader, Reply, SET_DATA,
+    SYNC, ZooKeeper, ZooKeeperConnection, create,
 };
 use crate::reply::{success, without_text};
 use crate::server::{Endpoint, NewSocket, PendingAttempt, Server, has_nothing_to_read};
@@ -28,7 +28,6 @@ const TIMEOUT: i32 = 2000;
 const MAX_CONNECTIONS: usize = 256;
 
 /// Types of requests.
-const DELETE: i32 = 2;
 const GET_CHILDREN: i32 = 8;
 const SET_WATCHES: i32 = 101;
 const CLOSE_SESSION: i32 = -11;

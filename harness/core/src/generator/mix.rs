@@ -23,6 +23,7 @@ pub enum MixOption {
     TransactionLength,
     ReadOnly,
     ReadOnlyLength,
+    Deletes,
 }
 
 /// When clients send their requests. Each is harder on a system than the one before.
@@ -45,7 +46,7 @@ impl Arrivals {
 
 impl MixOption {
     /// All options, in the order in which they are shown.
-    pub const ALL: [MixOption; 9] = [
+    pub const ALL: [MixOption; 10] = [
         MixOption::Arrivals,
         MixOption::Reads,
         MixOption::Keys,
@@ -55,6 +56,7 @@ impl MixOption {
         MixOption::TransactionLength,
         MixOption::ReadOnly,
         MixOption::ReadOnlyLength,
+        MixOption::Deletes,
     ];
 
     /// The name in a plan, and after `--set workload.`.
@@ -69,6 +71,7 @@ impl MixOption {
             MixOption::TransactionLength => "transaction-length",
             MixOption::ReadOnly => "read-only",
             MixOption::ReadOnlyLength => "read-only-length",
+            MixOption::Deletes => "deletes",
         }
     }
 
@@ -86,6 +89,7 @@ impl MixOption {
                 "if above 0, the share of transactions that only read; all others then write"
             }
             MixOption::ReadOnlyLength => "how many keys those transactions read",
+            MixOption::Deletes => "the share of deletes among the changes of a register",
         }
     }
 
@@ -100,6 +104,7 @@ impl MixOption {
             MixOption::KeyLength => (0, 1000),
             MixOption::TransactionLength | MixOption::ReadOnlyLength => (1, 100),
             MixOption::ReadOnly => (0, 95),
+            MixOption::Deletes => (0, 50),
         }
     }
 
@@ -109,7 +114,7 @@ impl MixOption {
     }
 
     fn is_share(self) -> bool {
-        matches!(self, MixOption::Reads | MixOption::Skew | MixOption::ReadOnly)
+        matches!(self, MixOption::Reads | MixOption::Skew | MixOption::ReadOnly | MixOption::Deletes)
     }
 
     /// A value as users write it: `5`, `90%` or `bursts`.

@@ -28,6 +28,8 @@ pub(super) fn of(program: &Program) -> ProgramInfo {
     ProgramInfo {
         defaults: defaults::of(program),
         images: program.images().into_iter().map(|(role, name, id)| UsedImage { role, name, id }).collect(),
+        delete_obstacle: program.client.delete_obstacle(),
+        reuses_versions: program.client.reuses_versions(),
         has_user: program.has_user(),
         needs_tun: !capabilities.loopback,
         needs_loopback: !capabilities.tun,

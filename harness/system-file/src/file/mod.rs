@@ -18,6 +18,7 @@ use std::time::Duration;
 
 use rashomon_adapters::{CLIENT, ClientProtocol, ValueSize};
 use rashomon_core::recovery::Share;
+use rashomon_core::rpc::RequestExample;
 use rashomon_core::unknown;
 use rashomon_user_text::fields::{Field, ProgramError, Table};
 
@@ -296,9 +297,13 @@ fn read_client(
 
     // The client may also define requests of workloads that the file does not list, unless a custom workload
     // has an operation of the same name.
+    // `delete` is that of registers, unless a listed workload has its own.
+    let is_delete = |example: &&RequestExample<'_>| example.request.starts_with(r#"{"type":"delete""#);
     let others = known
         .iter()
         .flat_map(|workload| workload.requests)
+        .filter(|example| !is_delete(example))
+        .chain([&RequestExample::DELETE])
         .filter(|example| !custom.iter().any(|own| own.redefines(example)));
     let own: Vec<_> = custom.iter().flat_map(CustomWorkload::requests).collect();
     ClientProtocol::read(

@@ -145,7 +145,7 @@ impl<'h> Witnesses<'h> {
 /// The value that an operation has written to a register, or tried to.
 pub(super) fn written(op: &Op) -> Option<&Value> {
     match op.f.as_str() {
-        "write" => Some(&op.value),
+        "write" | "delete" => Some(&op.value),
         "cas" => op.value.get(1),
         _ => None,
     }

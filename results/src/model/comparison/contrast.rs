@@ -54,13 +54,19 @@ impl Sample {
         Sample::new(readings, observed().any(|run| run.starved), runs.first()?.condition.rate)
     }
 
+    /// This sample with each reading changed.
+    pub(super) fn mapped(&self, change: impl Fn(Reading) -> Reading) -> Sample {
+        let readings = self.seeds.iter().copied().zip(self.readings.iter().copied().map(change));
+        Sample::new(readings, self.is_starved, self.rate).expect("a sample has readings")
+    }
+
     /// Whether each reading has a partner with the same seed, and all are exact.
     fn pairs_with(&self, other: &Sample) -> bool {
         self.seeds == other.seeds && self.readings.iter().chain(&other.readings).all(|one| !one.lower_bound)
     }
 
     /// An upper bound for the probability that equal systems give samples that are this far apart.
-    fn chance(&self, other: &Sample) -> f64 {
+    pub(super) fn chance(&self, other: &Sample) -> f64 {
         // Pairs are a second try, so their result counts half.
         let of_pairs = self.pairs_with(other).then(|| 2.0 * chance_of_pairs(&self.readings, &other.readings));
         chance(&self.readings, &other.readings).min(of_pairs.unwrap_or(1.0))
@@ -202,7 +208,7 @@ impl Contrast {
         let rank = match self.quantity.better {
             _ if size < SMALLEST || (other.value - base.value).abs() <= resolution => 0.0,
             _ if DAMAGE.contains(&name) => 4.0,
-            _ if SERVICE.contains(&name) => 3.0,
+            _ if SERVICE.contains(&name) && (self.is_clear() || size >= LARGE) => 3.0,
             Better::Lower | Better::Higher => 2.0,
             Better::Neither => 1.0,
         };

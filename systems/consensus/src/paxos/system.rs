@@ -85,6 +85,7 @@ impl System for Paxos {
             paper: "Lamport, Paxos Made Simple, 2001; van Renesse and Altinbuken, Paxos Made Moderately Complex, \
                     2015",
             workloads: &["register", "set", "counter"],
+            deletes: true,
             sessions: true,
             leads: Some(|probe| match probe.get() {
                 Some(Probe::Leader { ballot, .. }) => Some(ballot.number()),

@@ -32,6 +32,7 @@ impl System for PrimaryBackup {
             nodes: 4,
             roles: &[VIEW_SERVICE, SERVER],
             workloads: &["register", "set", "counter"],
+            deletes: true,
             sessions: true,
             leads: Some(|probe| match probe.get() {
                 Some(Probe::Primary { view, .. }) => Some(view.0),

@@ -12,6 +12,7 @@ pub(super) const BUGS: &[BugInfo] = &[
     READ_BEFORE_NOOP,
     RETRY_NOT_DEDUPLICATED,
     SESSIONS_NOT_IN_SNAPSHOT,
+    SNAPSHOT_MERGED,
     STALE_SNAPSHOT_INSTALLED,
     TERM_NOT_PERSISTED,
     TRUNCATE_WITHOUT_CONFLICT,
@@ -103,6 +104,16 @@ pub(super) const SESSIONS_NOT_IN_SNAPSHOT: BugInfo = BugInfo {
     anomaly: "the states of nodes differ after the same entry",
     found_in: FoundIn::Live,
     plan: Some(include_str!("plans/sessions-not-in-snapshot.json")),
+};
+
+/// A follower adds the leader's snapshot to its state, without clearing that first.
+pub(super) const SNAPSHOT_MERGED: BugInfo = BugInfo {
+    name: "snapshot-merged",
+    summary: "a follower merges the leader's snapshot into its old state instead of replacing that, as the state \
+              machines of jgroups-raft did (its issue 301)",
+    anomaly: "a key that was deleted while a node was away is back on that node",
+    found_in: FoundIn::Live,
+    plan: Some(include_str!("plans/snapshot-merged.json")),
 };
 
 /// A snapshot is installed although the node has applied more: a condition is missing.

@@ -200,7 +200,7 @@ impl<M: StateMachine> RaftNode<M> {
 
     /// Continues from a snapshot. Returns false if it is not valid.
     fn install(&mut self, snapshot: Snapshot<Prefix, M::Chunk>, cx: &mut Cx<'_, M>) -> bool {
-        let Ok(machine) = M::restore(&snapshot.chunks) else { return false };
+        let Ok(machine) = self.machine.installed(&snapshot.chunks, cx) else { return false };
         let last = snapshot.id.last;
         info!("installs a snapshot up to {last}; it had applied the log up to {}", self.applied);
         if self.log.term_at(last.index) == Some(last.term) {

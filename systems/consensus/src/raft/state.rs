@@ -12,7 +12,7 @@ use rashomon_kit::kv::{
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
-use super::bugs::{RETRY_NOT_DEDUPLICATED, SESSIONS_NOT_IN_SNAPSHOT};
+use super::bugs::{RETRY_NOT_DEDUPLICATED, SESSIONS_NOT_IN_SNAPSHOT, SNAPSHOT_MERGED};
 use super::system::Cx;
 
 /// A state machine: the same commands in the same order lead to the same state on every node.
@@ -46,6 +46,10 @@ pub trait StateMachine: Clone + Debug + Default + Send + 'static {
     /// Rebuilds the state from the result of [`chunks`](StateMachine::chunks). An empty list gives the
     /// initial state.
     fn restore(chunks: &[Self::Chunk]) -> Result<Self, RestoreError>;
+    /// The state that follows this one when the leader's snapshot arrives.
+    fn installed(&self, chunks: &[Self::Chunk], _cx: &Cx<'_, Self>) -> Result<Self, RestoreError> {
+        Self::restore(chunks)
+    }
 }
 
 impl StateMachine for Machine {
@@ -89,5 +93,10 @@ impl StateMachine for Machine {
 
     fn restore(chunks: &[Chunk]) -> Result<Machine, RestoreError> {
         Machine::restore(chunks.iter().flatten())
+    }
+
+    fn installed(&self, chunks: &[Chunk], cx: &Cx<'_, Machine>) -> Result<Machine, RestoreError> {
+        let mut machine = if cx.has(SNAPSHOT_MERGED) { self.clone() } else { Machine::new() };
+        machine.extend(chunks.iter().flatten()).map(|()| machine)
     }
 }

@@ -102,6 +102,7 @@ impl System for Raft {
             summary: "a replicated log with a leader",
             paper: "Ongaro and Ousterhout, In Search of an Understandable Consensus Algorithm, 2014",
             workloads: &["register", "set", "counter"],
+            deletes: true,
             sessions: true,
             leads: Some(|probe| match probe.get() {
                 Some(Probe::Leader { term, .. }) => Some(term.0),

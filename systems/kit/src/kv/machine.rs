@@ -18,6 +18,8 @@ pub enum Answer {
     Swapped,
     /// The register had this value instead of the expected one, and did not change.
     Mismatch(Option<i64>),
+    /// The register is gone.
+    Deleted,
     /// The element is in the set.
     Added,
 }
@@ -28,6 +30,7 @@ impl Answer {
         match self {
             Answer::Written => Ok(Reply::WriteOk),
             Answer::Swapped => Ok(Reply::CasOk),
+            Answer::Deleted => Ok(Reply::DeleteOk),
             Answer::Added => Ok(Reply::AddOk),
             Answer::Mismatch(found) => {
                 let found = found.map_or_else(|| "nothing".to_owned(), |value| value.to_string());
@@ -121,6 +124,10 @@ impl Machine {
                 } else {
                     Answer::Mismatch(found)
                 }
+            }
+            Command::Delete { key } => {
+                self.registers.remove(key);
+                Answer::Deleted
             }
             Command::Add { key, element } => {
                 self.add_element(key, *element);

@@ -90,6 +90,12 @@ impl<R: Row> Page<R> {
         }
     }
 
+    /// The page without one of its rows. `None` if that was the last.
+    pub(super) fn without(&self, key: &R::Key) -> Option<Page<R>> {
+        let rows: Vec<R> = self.rows().iter().filter(|row| row.key() != key).cloned().collect();
+        (!rows.is_empty()).then(|| Page::new(rows))
+    }
+
     /// The same rows, in pages that are not full.
     pub(super) fn split(&self) -> Vec<Page<R>> {
         let (mut pages, mut rest) = (Vec::new(), self.rows());

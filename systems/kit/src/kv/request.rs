@@ -27,10 +27,15 @@ pub enum Command {
     Cas {
         /// The register.
         key: String,
-        /// The expected value; `None` if the register must never have been written.
+        /// The expected value; `None` if the register must not exist.
         from: Option<i64>,
         /// The new value.
         to: i64,
+    },
+    /// Remove a register.
+    Delete {
+        /// The register.
+        key: String,
     },
     /// Add an element to a set.
     Add {
@@ -54,6 +59,7 @@ impl Command {
         match self {
             Command::Write { key, .. }
             | Command::Cas { key, .. }
+            | Command::Delete { key }
             | Command::Add { key, .. }
             | Command::Increment { key, .. } => key,
         }
@@ -90,6 +96,7 @@ impl Proposal {
         match &self.command {
             Command::Write { key, value } => hasher.text("write").text(key).maybe(Some(*value)),
             Command::Cas { key, from, to } => hasher.text("cas").text(key).maybe(*from).maybe(Some(*to)),
+            Command::Delete { key } => hasher.text("delete").text(key),
             Command::Add { key, element } => hasher.text("add").text(key).maybe(Some(*element)),
             Command::Increment { key, delta } => hasher.text("increment").text(key).maybe(Some(*delta)),
         }
@@ -172,6 +179,10 @@ enum Operation {
         from: Option<i64>,
         to: i64,
     },
+    Delete {
+        #[serde(deserialize_with = "key")]
+        key: String,
+    },
     /// With `element` it adds to a set, with `delta` to a counter.
     Add {
         #[serde(deserialize_with = "key")]
@@ -217,6 +228,7 @@ impl TryFrom<Map<String, Value>> for Request {
             Operation::ReadSet { key } => Ask::Query(Query::ReadSet { key }),
             Operation::Write { key, value } => Ask::Command(Command::Write { key, value }),
             Operation::Cas { key, from, to } => Ask::Command(Command::Cas { key, from, to }),
+            Operation::Delete { key } => Ask::Command(Command::Delete { key }),
             Operation::Add { key, element: Some(element), delta: None } => {
                 Ask::Command(Command::Add { key, element })
             }
@@ -242,6 +254,8 @@ pub enum Reply {
     WriteOk,
     /// The reply to `cas`, if the register had the expected value.
     CasOk,
+    /// The reply to `delete`, also if the register did not exist.
+    DeleteOk,
     /// The reply to `add`.
     AddOk,
     /// The reply to `read_set`.

@@ -47,6 +47,7 @@ impl Row for LastRequest {
             Answer::Written => hasher.text("written"),
             Answer::Swapped => hasher.text("swapped"),
             Answer::Mismatch(found) => hasher.text("mismatch").maybe(found),
+            Answer::Deleted => hasher.text("deleted"),
             Answer::Added => hasher.text("added"),
         }
         .finish()

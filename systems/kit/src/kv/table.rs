@@ -5,7 +5,7 @@
 //! B-tree, a large table consists of pages. A snapshot and a transfer handle whole pages, and a write copies
 //! only the page that it changes.
 //!
-//! The same insertions in the same order give the same pages, and a table that is rebuilt from its
+//! The same changes in the same order give the same pages, and a table that is rebuilt from its
 //! [parts](Table::parts) keeps them. So all replicas of a state machine have equal parts.
 
 use super::Digest;
@@ -71,6 +71,16 @@ impl<R: Row> Table<R> {
         if self.pages.len() > 1 || self.len > SMALL {
             self.split_if_full(position);
         }
+    }
+
+    /// Removes the row with a key, if there is one.
+    pub fn remove(&mut self, key: &R::Key) {
+        let Some(digest) = self.get(key).map(R::digest) else { return };
+        let position = self.page_for(key);
+        let rest = self.pages[position].without(key);
+        self.pages.splice(position..=position, rest);
+        self.len -= 1;
+        self.digest = self.digest - digest;
     }
 
     /// Adds the rows of a page. It shares the page, unless the table has keys within the page's range.

@@ -52,6 +52,10 @@ impl Node<CephProtocol> for Gateway {
     fn on_request(&mut self, ticket: Ticket, request: Request, cx: &mut Cx<'_>) {
         let (group, tag) = (self.map.group_of(request.key()), cx.rng().random());
         let op = match request.ask {
+            Ask::Command(Command::Delete { .. }) => {
+                return cx
+                    .refuse(ticket, RpcError::new(ErrorCode::NotSupported, "an object cannot be deleted"));
+            }
             Ask::Query(Query::ReadSet { .. }) | Ask::Command(Command::Add { .. }) => {
                 return cx.refuse(
                     ticket,

@@ -53,8 +53,8 @@ fn execute(command: &Command, old: Option<i64>) -> (Answer, Option<i64>) {
         Command::Write { value, .. } => (Answer::Written, Some(value)),
         Command::Cas { from, to, .. } if from == old => (Answer::Swapped, Some(to)),
         Command::Increment { delta, .. } => (Answer::Added, Some(old.unwrap_or(0).saturating_add(delta))),
-        // Gateways refuse commands for sets.
-        Command::Cas { .. } | Command::Add { .. } => (Answer::Mismatch(old), old),
+        // Gateways refuse deletes, and commands for sets.
+        Command::Cas { .. } | Command::Delete { .. } | Command::Add { .. } => (Answer::Mismatch(old), old),
     }
 }
 

@@ -6,8 +6,14 @@ use rashomon_core::{AllowedBehaviour, BugInfo, FoundIn};
 use super::invariants::reads_are_fresh;
 
 /// The seeded bugs of `consistent_hashing`.
-pub(super) const BUGS: &[BugInfo] =
-    &[LAST_WRITE_WINS, MODULO_PLACEMENT, NO_WRITE_BACK, RING_CHANGE_WITHOUT_TRANSFER, SLOPPY_QUORUM];
+pub(super) const BUGS: &[BugInfo] = &[
+    LAST_WRITE_WINS,
+    MODULO_PLACEMENT,
+    NO_WRITE_BACK,
+    RING_CHANGE_WITHOUT_TRANSFER,
+    SLOPPY_QUORUM,
+    TOMBSTONE_DROPPED,
+];
 /// The seeded bugs of `dynamo`.
 pub(super) const DYNAMO_BUGS: &[BugInfo] =
     &[CONTEXT_IGNORED, NUMBER_REUSED, SAME_NUMBER_TWICE, TOMBSTONE_RESURRECTION];
@@ -59,6 +65,16 @@ pub(super) const SLOPPY_QUORUM: BugInfo = BugInfo {
     anomaly: "two quorums have no node in common, so a read misses an acknowledged write",
     found_in: FoundIn::Live,
     plan: None,
+};
+
+/// A node forgets the tombstones of its registers after a fixed time.
+pub(super) const TOMBSTONE_DROPPED: BugInfo = BugInfo {
+    name: "tombstone-dropped",
+    summary: "a node drops its tombstones on a timer, although a replica that was away may not have them yet, as \
+              ScyllaDB does if no repair has run within `gc_grace_seconds` (its issue 3560)",
+    anomaly: "a deleted value comes back",
+    found_in: FoundIn::Live,
+    plan: Some(include_str!("plans/tombstone-dropped.json")),
 };
 
 /// A coordinator does not look at what its client has seen.

@@ -202,13 +202,14 @@ impl RingNode {
                     return self.repair(op, &object, cx);
                 }
             }
-            Ask::Write { value, .. } => {
+            Ask::Write { .. } | Ask::Delete { .. } => {
+                let value = if let Ask::Write { value, .. } = ask { Some(value) } else { None };
                 let number = if cx.has(LAST_WRITE_WINS) {
                     cx.now().0
                 } else {
                     object.version.number.saturating_add(1)
                 };
-                object.version = Version { number, tie_breaker: op.0, value: Some(value) };
+                object.version = Version { number, tie_breaker: op.0, value };
             }
             Ask::Add { element, .. } => {
                 // A set travels in one message. Nodes add to it without waiting for each other, so each has a
@@ -282,6 +283,7 @@ impl RingNode {
         let reply = match operation.ask {
             Ask::Read { .. } => Reply::ReadOk { value: object.version.value, context },
             Ask::Write { .. } => Reply::WriteOk { context },
+            Ask::Delete { .. } => Reply::DeleteOk,
             Ask::ReadSet { .. } => {
                 cx.probe(Probe::Read { op, key, seen: object.seen.clone() });
                 Reply::ReadSetOk { value: object.siblings.iter().map(|sibling| sibling.2).collect() }

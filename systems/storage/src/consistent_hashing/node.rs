@@ -7,7 +7,7 @@ use rashomon_kit::{few, names, snapshot_after_replay};
 use serde_json::{Value, json};
 
 use super::anti_entropy::Comparisons;
-use super::bugs::TOMBSTONE_RESURRECTION;
+use super::bugs::{TOMBSTONE_DROPPED, TOMBSTONE_RESURRECTION};
 use super::config::{Config, Cx};
 use super::coordinator::Operation;
 use super::copies::Copies;
@@ -113,6 +113,18 @@ impl RingNode {
         self.persist(record, cx);
     }
 
+    /// Forgets the registers that are deleted. Only a seeded bug does that.
+    fn drop_tombstones(&mut self) {
+        let deleted = self
+            .copies
+            .objects
+            .iter()
+            .filter(|(_, object)| object.version.value.is_none() && object.seen.is_empty());
+        for key in deleted.map(|(key, _)| key.clone()).collect::<Vec<String>>() {
+            self.copies.set(&key, None, self.ranges.of(&key));
+        }
+    }
+
     /// Appends a record to the log, or replaces the log by the state when it has become long.
     pub(super) fn persist(&mut self, record: Record, cx: &mut Cx<'_>) {
         self.logged += 1;
@@ -190,7 +202,12 @@ impl Node<RingProtocol> for RingNode {
 
     fn on_timer(&mut self, timer: Timer, cx: &mut Cx<'_>) {
         match timer {
-            Timer::Gossip => self.gossip(cx),
+            Timer::Gossip => {
+                if cx.has(TOMBSTONE_DROPPED) {
+                    self.drop_tombstones();
+                }
+                self.gossip(cx);
+            }
             Timer::Transfer => self.fetch(cx),
             Timer::Operation(op) => self.on_unanswered(op, cx),
         }

@@ -39,7 +39,7 @@ pub struct Version {
     pub number: u64,
     /// A random number of the write, which orders writes that found the same version.
     pub tie_breaker: u32,
-    /// The value; none before the first write.
+    /// The value; none before the first write, and after a delete.
     pub value: Option<i64>,
 }
 

@@ -179,6 +179,11 @@ pub enum Ask {
         /// The version that the client last read or wrote.
         context: Option<Version>,
     },
+    /// Delete the register. Its version stays as a *tombstone*, which replaces the older ones.
+    Delete {
+        #[serde(deserialize_with = "key")]
+        key: String,
+    },
     /// Read the whole set.
     ReadSet {
         #[serde(deserialize_with = "key")]
@@ -204,6 +209,7 @@ impl Ask {
         match self {
             Ask::Read { key, .. }
             | Ask::Write { key, .. }
+            | Ask::Delete { key }
             | Ask::ReadSet { key }
             | Ask::Add { key, .. }
             | Ask::Remove { key, .. } => key,
@@ -245,6 +251,8 @@ pub enum Reply {
         #[serde(skip_serializing_if = "Option::is_none")]
         context: Option<Version>,
     },
+    /// The reply to `delete`.
+    DeleteOk,
     /// The reply to `read_set`, in ascending order.
     ReadSetOk { value: BTreeSet<i64> },
     /// The reply to `add`.

@@ -35,6 +35,7 @@ impl System for ConsistentHashing {
             paper: "Karger et al., Consistent Hashing and Random Trees, 1997; Attiya, Bar-Noy and Dolev, Sharing \
                     Memory Robustly in Message-Passing Systems, 1995",
             workloads: &["read-write", "many-registers"],
+            deletes: true,
             membership: true,
             tolerates: Some(|setup| Promise::Strict.tolerates(setup)),
             options: OPTIONS,
@@ -72,6 +73,7 @@ impl System for Dynamo {
             summary: "an always writable ring, eventually consistent",
             paper: "DeCandia et al., Dynamo: Amazon's Highly Available Key-value Store, 2007",
             workloads: &["or-set", "set", "session-register"],
+            deletes: false,
             settle: Duration::from_secs(2),
             tolerates: Some(|setup| Promise::eventual(setup)?.tolerates(setup)),
             options: DYNAMO_OPTIONS,

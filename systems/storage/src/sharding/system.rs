@@ -33,6 +33,7 @@ impl System for Sharding {
             nodes: 9,
             roles: &[CONTROLLER, SERVER],
             workloads: &["register", "set", "counter"],
+            deletes: true,
             sessions: true,
             // The harness tracks a single leader, so the leader with the highest term represents all groups.
             leads: Some(|probe| match probe.get() {

@@ -17,7 +17,7 @@ enum Source {
 }
 
 /// The input of each checker that neither a simulated workload nor a generator of its own name reaches.
-const SOURCES: [(&str, Source); 32] = [
+const SOURCES: [(&str, Source); 33] = [
     ("linearizable-multi-register", Source::Input("outages multi-register", 1000)),
     ("linearizable-kv", Source::Input("format porcupine-kv", OPERATIONS)),
     ("linearizable-set", Source::Generated(HistoryKind::Set)),
@@ -45,6 +45,7 @@ const SOURCES: [(&str, Source); 32] = [
     ("unique-ids", Source::Input("rounds unique-ids", OPERATIONS)),
     ("records", Source::Input("rounds records", OPERATIONS)),
     ("write-once", Source::Input("rounds write-once", OPERATIONS)),
+    ("cache", Source::Generated(HistoryKind::Register)),
     ("long-fork", Source::Input("rounds long-fork", OPERATIONS)),
     ("causal-reverse", Source::Input("rounds causal-reverse", OPERATIONS)),
     ("adya", Source::Input("rounds adya", OPERATIONS)),

@@ -11,6 +11,8 @@ mod world;
 use std::collections::BTreeSet;
 use std::time::Duration;
 
+use rashomon_core::generator::MixOption;
+use rashomon_core::rpc::RequestExample;
 use rashomon_core::{SystemInfo, Validity};
 use rashomon_plan::{Plan, Request, System, parse, registry};
 use rashomon_results::RunVerdict;
@@ -142,6 +144,34 @@ fn a_short_run_sends_the_requests_that_must_be_refused_with_every_seed() {
         }
     }
     assert!(errors.is_empty(), "{}", errors.join("\n"));
+}
+
+#[test]
+fn a_system_that_mishandles_deletes_is_not_valid() {
+    let has_deletes =
+        |workload: &&WorkloadInfo| workload.options.iter().any(|one| one.option == MixOption::Deletes);
+    for workload in all().iter().filter(has_deletes) {
+        let system = if workload.name == "many-registers" { "consistent_hashing" } else { "raft" };
+        let text = format!(
+            r#"{{"version": 1, "system": "{system}", "workload": "{}", "time-limit": "6s", "rate": 200,
+                "workload-options": {{"deletes": "30%"}}, "scenarios": ["none"], "nemesis": {{"kinds": []}}}}"#,
+            workload.name
+        );
+        let plan = Request::new(parse("test", &text).unwrap()).resolve_or(1).unwrap();
+        let correct = in_wrapped_simulation(&plan, &mut MutantWorld::start(&plan, None));
+        assert_eq!(correct.valid, Validity::Valid, "{}: {}", workload.name, correct.summary);
+        // A cache may lose an entry at any time, so a delete that is denied looks like that.
+        let denies = (workload.name != "cache").then_some(Mutation::Denies);
+        for mutation in [Mutation::Ignores, Mutation::Refuses].into_iter().chain(denies) {
+            let (verdict, refused) = run(&plan, &Mutant::new(mutation, &RequestExample::DELETE));
+            assert!(
+                is_caught(workload, &refused, &verdict),
+                "{}, {mutation:?}: {}",
+                workload.name,
+                verdict.summary
+            );
+        }
+    }
 }
 
 /// Requires that a system stays valid if it mishandles one in five requests of a type, also under faults.
