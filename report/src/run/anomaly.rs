@@ -162,7 +162,7 @@ fn window(blame: &Blame, spans: &[FaultSpan]) -> Markup {
                 code { (span.title()) } " at " (describe::instant(span.from))
             }
             "."
-            @if !blame.mix.is_empty() { " The clients used the mix " code { (blame.mix) } "." }
+            @if !blame.mix.is_empty() { " The clients used the workload options " code { (blame.mix) } "." }
         }
         @if !blame.held.is_empty() {
             p { "The threads that were held nearest to the end of that time:" }

@@ -315,7 +315,7 @@ fn conclude(
     if let Some(run) = examples.first() {
         outln!("  next    {} shrink {}", plan::program(), quoted(&run.folder.path().to_string_lossy()));
         if !arguments.keep_going {
-            outln!("  more    --keep-going goes on with the other trials");
+            outln!("  more    --keep-going goes on with the other faults");
         } else if !suite.has_several_systems() {
             outln!("  all     {}", output.out.join("index.html").display());
         }

@@ -161,7 +161,7 @@ fn heading(plan: &Plan) -> impl Iterator<Item = String> {
     let has_open_end =
         plan.nemesis.adaptive().is_some_and(|random| random.at_least.is_some() && random.only.is_empty());
     let length = has_open_end.then(|| {
-        format!("runs until each service has had its trials, for at most {} s", plan.time_limit.as_secs())
+        format!("runs until each service has had its faults, for at most {} s", plan.time_limit.as_secs())
     });
     [Some(title), legend(plan), length].into_iter().flatten()
 }

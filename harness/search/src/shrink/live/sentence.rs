@@ -47,7 +47,7 @@ pub fn sentence(plan: &Plan) -> String {
         parts.push(format!("no fault for {} s", seconds(plan.time_limit)));
     }
     if !plan.mix.is_empty() {
-        parts.push(format!("with the mix {}", plan.mix));
+        parts.push(format!("with the workload options {}", plan.mix));
     }
     parts.join(", ")
 }
