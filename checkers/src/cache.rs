@@ -12,8 +12,9 @@ use crate::undecided::Undecided;
 
 /// Checks that no read returns a value that had been replaced before it began.
 ///
-/// A write is *replaced* by each successful write or delete that began after it had ended. So a write with an
-/// unknown outcome is never replaced, and two concurrent writes may both be read until a later one has ended.
+/// A write has *ended* when it has succeeded, or when a read has returned its value. It is *replaced* by each
+/// successful write or delete that begins after that. So two concurrent writes may both be read until a later
+/// one has succeeded.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Cache;
 
@@ -25,6 +26,8 @@ const ORDER: [&str; 5] = ["garbage-read", "dirty-read", "future-read", "resurrec
 struct Entry<'h> {
     /// The reads that have returned a value.
     hits: Vec<Pair<'h>>,
+    /// For each value, the hit that has ended first.
+    first_hits: BTreeMap<String, Pair<'h>>,
     /// All writes, by their value.
     writes: BTreeMap<String, Vec<Pair<'h>>>,
     /// The successful writes and deletes.
@@ -49,9 +52,8 @@ impl<'h> Replacements<'h> {
         Replacements { firsts }
     }
 
-    /// A change that lies wholly between the end of a write and the start of a read.
-    fn between(&self, write: &Pair<'_>, read: &Pair<'_>) -> Option<Pair<'h>> {
-        let ended = (write.outcome() == Kind::Ok).then(|| completed(write))?;
+    /// A change that lies wholly between the event at which a write `ended` and the start of a read.
+    fn between(&self, ended: u64, read: &Pair<'_>) -> Option<Pair<'h>> {
         let (_, first) = self.firsts.get(self.firsts.partition_point(|(invoked, _)| *invoked < ended))?;
         (completed(first) < read.invoke.index).then_some(*first)
     }
@@ -61,13 +63,26 @@ impl<'h> Entry<'h> {
     fn add(&mut self, pair: Pair<'h>) -> Result<(), String> {
         let f = pair.invoke.f.as_str();
         match f {
-            "read" => self.hits.extend(returned(&pair).is_some_and(|value| !value.is_null()).then_some(pair)),
+            "read" => {
+                let Some(value) = returned(&pair).filter(|value| !value.is_null()) else { return Ok(()) };
+                let first = self.first_hits.entry(value.to_string()).or_insert(pair);
+                *first = std::cmp::min_by_key(*first, pair, completed);
+                self.hits.push(pair);
+            }
             "write" => self.writes.entry(pair.invoke.value.to_string()).or_default().push(pair),
             "delete" => {}
             other => return Err(wrong(&pair, format!("unknown operation `{other}`"))),
         }
         self.changes.extend((f != "read" && pair.outcome() == Kind::Ok).then_some(pair));
         Ok(())
+    }
+
+    /// The operation with which a write has ended: itself, or the first read of its value. A read does not show
+    /// which of several writes it has seen.
+    fn end_of(&self, write: Pair<'h>, value: &str) -> Option<Pair<'h>> {
+        let read = self.first_hits.get(value).filter(|_| self.writes[value].len() == 1);
+        let own = Some(write).filter(|write| write.outcome() == Kind::Ok);
+        own.into_iter().chain(read.copied()).min_by_key(completed)
     }
 
     fn check(&self, anomalies: &mut Anomalies) {
@@ -77,36 +92,39 @@ impl<'h> Entry<'h> {
         for read in &self.hits {
             let value = returned(read).expect("a hit has a value");
             let found = || format!("a read (op {}) returned {}", read.invoke.index, short(value));
-            let writes = self.writes.get(&value.to_string()).map_or_default(Vec::as_slice);
+            let value = value.to_string();
+            let writes = self.writes.get(&value).map_or_default(Vec::as_slice);
             let possible = writes.iter().filter(|write| impossible_read(read, write).is_none());
+            let ends = possible.map(|write| (*write, self.end_of(*write, &value)));
             // The write that ends last is the least likely to have been replaced.
-            let end =
-                |write: &&Pair<'_>| if write.outcome() == Kind::Ok { completed(write) } else { u64::MAX };
-            if let Some(write) = possible.max_by_key(end) {
-                let deleted = deletes.between(write, read).map(|delete| ("resurrected-value", delete));
-                if let Some((name, change)) =
-                    deleted.or_else(|| Some(("stale-read", changes.between(write, read)?)))
-                {
-                    anomalies.report(name, [*write, change, *read], || {
-                        let (what, op) = (describe(&change), change.invoke.index);
-                        format!(
-                            "{}, although {what} (op {op}) had replaced that value before it began",
-                            found()
-                        )
-                    });
-                }
-            } else if let Some((write, (name, reason))) =
-                writes.first().and_then(|write| Some((write, impossible_read(read, write)?)))
-            {
-                let name = if name == "G1a" { "dirty-read" } else { name };
-                anomalies.report(name, [*write, *read], || {
-                    format!("{}, but the write of that value (op {}) {reason}", found(), write.invoke.index)
+            let Some((write, end)) = ends.max_by_key(|(_, end)| end.as_ref().map_or(u64::MAX, completed))
+            else {
+                report_unwritten(read, writes.first(), &found(), anomalies);
+                continue;
+            };
+            let Some(end) = end else { continue };
+            let deleted = deletes.between(completed(&end), read).map(|delete| ("resurrected-value", delete));
+            let overwritten = || Some(("stale-read", changes.between(completed(&end), read)?));
+            if let Some((name, change)) = deleted.or_else(overwritten) {
+                anomalies.report(name, [write, end, change, *read], || {
+                    let (what, op) = (describe(&change), change.invoke.index);
+                    format!("{}, although {what} (op {op}) had replaced that value before it began", found())
                 });
-            } else {
-                anomalies.report("garbage-read", [*read], || format!("{}, which was never written", found()));
             }
         }
     }
+}
+
+/// Reports a read that has `found` a value which no write can explain. `write` has that value.
+fn report_unwritten(read: &Pair<'_>, write: Option<&Pair<'_>>, found: &str, anomalies: &mut Anomalies) {
+    let Some((write, (name, reason))) = write.and_then(|write| Some((write, impossible_read(read, write)?)))
+    else {
+        return anomalies.report("garbage-read", [*read], || format!("{found}, which was never written"));
+    };
+    let name = if name == "G1a" { "dirty-read" } else { name };
+    anomalies.report(name, [*write, *read], || {
+        format!("{found}, but the write of that value (op {}) {reason}", write.invoke.index)
+    });
 }
 
 impl Decide for Cache {

@@ -58,7 +58,8 @@ fn a_register_is_empty_only_after_a_delete() {
 #[test]
 fn a_cache_may_miss_but_not_always() {
     for (expected, steps) in [
-        ("", "write 1; read null; read 1; write 2 info; read 2; read 1; write 3; read 2"),
+        ("", "write 1; read null; read 1; write 2 info; read 1; write 3; read 2"),
+        ("resurrected-value", "write 1 info; read 1; delete; read 1"),
         ("stale-read", "write 1; write 2; read null; read 1"),
         ("dirty-read", "write 1 fail; read 1"),
         ("future-read", "read 1; write 1"),
@@ -82,7 +83,15 @@ proptest! {
         let pairs: Vec<Pair<'_>> = history.pairs().collect();
         let precedes = |one: &Pair<'_>, other: &Pair<'_>| one.outcome() == Kind::Ok && done(one) < other.invoke.index;
         let explains = |write: &Pair<'_>, read: &Pair<'_>| {
-            let replaces = |other: &Pair<'_>| other.invoke.f != "read" && precedes(write, other) && precedes(other, read);
+            let has_value = |f: &str, other: &Pair<'_>| {
+                let op = if f == "read" { other.completion } else { Some(other.invoke) };
+                other.invoke.f == f && op.is_some_and(|op| op.value == write.invoke.value)
+            };
+            let is_unique = pairs.iter().filter(|other| has_value("write", other)).count() == 1;
+            let follows = |other: &Pair<'_>| {
+                precedes(write, other) || is_unique && pairs.iter().any(|hit| has_value("read", hit) && precedes(hit, other))
+            };
+            let replaces = |other: &Pair<'_>| other.invoke.f != "read" && follows(other) && precedes(other, read);
             write.invoke.f == "write"
                 && write.invoke.value == read.completion.unwrap().value
                 && write.outcome() != Kind::Fail

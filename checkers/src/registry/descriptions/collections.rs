@@ -155,11 +155,13 @@ pub(super) const DESCRIPTIONS: &[Description] = &[
     Description {
         checker: "cache",
         summary: "a read of a cache may miss, but never returns a value that had been replaced",
-        notes: "A value is replaced by a successful write or delete that began after its own write had ended. \
+        notes: "A value is replaced by a successful write or delete that began after its own write had succeeded, \
+            or after a read had returned it. \
             Two concurrent writes may therefore both be read until a later one has ended. The verdict is \
             unknown if no read hits.",
         operations: "`read` -> value, or null for a miss; `write` value; `delete`.",
-        indeterminate: "a `write` may be read at any later time, and replaces nothing. Nor does a `delete`.",
+        indeterminate: "the value of a `write` may appear at any later time. It replaces nothing, and nor does a \
+            `delete`.",
         anomalies: "stale-read, resurrected-value, dirty-read, future-read, garbage-read.",
         source: "the regular registers of Lamport 1986, with misses.",
     },

@@ -30,7 +30,7 @@ use hyper::{HeaderMap, Request, StatusCode};
 use rashomon_core::Value;
 use rashomon_core::client::{Attempt, ReasonKind};
 use rashomon_core::rpc::{Body, ErrorCode, RpcError};
-use rashomon_user_text::escaped;
+use rashomon_user_text::{escaped, plain};
 use tokio::net::TcpStream;
 use tokio::time::{Instant, timeout_at};
 
@@ -46,8 +46,8 @@ pub(crate) use pages::UsualPages;
 use reply::HttpReply;
 pub use status::http_status;
 use stream::Stream;
-use versions::VERSION;
 pub(crate) use versions::Versions;
+use versions::{Replaced, VERSION};
 
 /// One node of a program, over HTTP.
 #[derive(Clone, Debug)]
@@ -117,14 +117,22 @@ impl Protocol for Http {
             let text = format!("the system file has no request `{kind}`");
             return Ok(Attempt::Error(RpcError::new(ErrorCode::NotSupported, text)));
         };
-        let Some(request) = &self.with_version(kind, request) else {
-            let text = "not sent: no reply has given a version of the expected value";
-            return Ok(Attempt::Error(RpcError::new(ErrorCode::TxnConflict, text)));
-        };
+        let replaced =
+            self.client.has_versions.then(|| self.shared.versions().replaced_by(request)).flatten();
+        let mut request = Cow::Borrowed(request);
+        if kind == "cas" && self.client.has_versions {
+            let Some(Replaced { version, .. }) = &replaced else {
+                let text =
+                    format!("not sent, since no reply has given its `version`; see {}", expressed.place);
+                return Ok(Attempt::Error(RpcError::new(ErrorCode::TxnConflict, text)));
+            };
+            request.to_mut().insert(VERSION.to_owned(), version.clone());
+        }
+        let request = &*request;
         let sent =
             self.session.as_ref().filter(|_| kind != LOGIN).map(|session| session.credentials().clone());
         let with_token: Option<Body> = sent.as_ref().map(|sent| {
-            Body::clone(request).into_iter().chain([(TOKEN.to_owned(), sent.token.clone().into())]).collect()
+            request.clone().into_iter().chain([(TOKEN.to_owned(), sent.token.clone().into())]).collect()
         });
         let is_page = self.client.any_status && self.session.is_none() && expressed.expect.is_empty();
         let redirect = if is_page { Redirect::of(request) } else { None };
@@ -178,10 +186,14 @@ impl Protocol for Http {
         self.record_acceptance(kind, expressed, &reply, &result);
         if let Ok(Attempt::Reply(body)) = &result
             && self.client.has_versions
-            && versions::REQUESTS.contains(&kind)
         {
+            if let Some(Replaced { version, is_spent: true }) = &replaced {
+                let text =
+                    format!("a `cas` with the outdated version {} was accepted: {reply}", plain(version));
+                return Ok(Attempt::Malformed(text));
+            }
             let version = expressed.version.as_ref().and_then(|place| place.find(&reply));
-            self.shared.versions().observe(request, body, version);
+            self.shared.versions().observe(request, replaced, body, version);
         }
         let kind = match status.as_u16() {
             429 => ReasonKind::Throttled,
@@ -195,16 +207,6 @@ impl Protocol for Http {
 }
 
 impl Http {
-    /// Adds the version to a `cas` that needs one. `None` if there is none to send.
-    fn with_version<'r>(&self, kind: &str, request: &'r Body) -> Option<Cow<'r, Body>> {
-        let mut request = Cow::Borrowed(request);
-        if kind == "cas" && self.client.has_versions {
-            let version = self.shared.versions().for_cas(&request)?;
-            request.to_mut().insert(VERSION.to_owned(), version);
-        }
-        Some(request)
-    }
-
     /// Records whether the server has accepted or rejected this type of request. Constant rejections point to
     /// a mistake in the system file.
     fn record_acceptance(

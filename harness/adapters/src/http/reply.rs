@@ -87,6 +87,10 @@ impl HttpReply<'_> {
             let text = self.with_place(&client.fail_if.place);
             return Ok(Attempt::Error(RpcError::new(ErrorCode::TemporarilyUnavailable, text)));
         }
+        // The request was not carried out (RFC 9110, section 13.1.1).
+        if status == 412 && client.has_versions && known.reply == "cas_ok" {
+            return Ok(Attempt::Error(RpcError::new(ErrorCode::TxnConflict, self.with_place(place))));
+        }
         if client.fail.contains(&status) {
             let code = match status {
                 // Another node may serve the request.

@@ -58,7 +58,7 @@ pub(crate) struct Versions(BTreeMap<String, KeyVersions>);
 struct KeyVersions {
     /// Values with their versions, the latest first.
     known: VecDeque<(String, Value)>,
-    /// A version that a successful `cas` has replaced.
+    /// A version that a successful `cas` or `delete` has replaced.
     spent: Option<Value>,
 }
 
@@ -66,26 +66,45 @@ fn field(body: &Body, name: &str) -> String {
     plain(body.get(name).unwrap_or(&Value::Null))
 }
 
+/// The version that a request replaces if it succeeds.
+#[derive(Debug)]
+pub(super) struct Replaced {
+    pub(super) version: Value,
+    /// Whether it was replaced already, so that the system must refuse the request.
+    pub(super) is_spent: bool,
+}
+
 impl Versions {
-    /// The version for a `cas`. If that of its value is not known, this is one that the system must refuse.
-    pub(super) fn for_cas(&self, request: &Body) -> Option<Value> {
+    /// For a `cas`, the version of the expected value, or else a spent one. For a `delete`, the latest version.
+    pub(super) fn replaced_by(&self, request: &Body) -> Option<Replaced> {
         let (versions, from) = (self.0.get(&field(request, "key"))?, field(request, "from"));
-        let known = versions.known.iter().find(|(value, _)| *value == from).map(|(_, version)| version);
-        known.or(versions.spent.as_ref()).cloned()
+        let known = |(_, version): &(String, Value)| Replaced { version: version.clone(), is_spent: false };
+        let spent = || Some(Replaced { version: versions.spent.clone()?, is_spent: true });
+        match field(request, "type").as_str() {
+            "cas" => versions.known.iter().find(|(value, _)| *value == from).map(known).or_else(spent),
+            "delete" => versions.known.iter().find(|(value, _)| value != "null").map(known),
+            _ => None,
+        }
     }
 
     /// Learns from a request that has succeeded with this `reply`, which had this `version`.
-    pub(super) fn observe(&mut self, request: &Body, reply: &Body, version: Option<Value>) {
+    pub(super) fn observe(
+        &mut self,
+        request: &Body,
+        replaced: Option<Replaced>,
+        reply: &Body,
+        version: Option<Value>,
+    ) {
         if self.0.len() > MAX_KEYS {
             self.0.clear();
         }
         let versions = self.0.entry(field(request, "key")).or_default();
+        versions.spent = replaced.map(|replaced| replaced.version).or(versions.spent.take());
         let value = match field(request, "type").as_str() {
             "read" => field(reply, "value"),
             "write" => field(request, "value"),
             _ => field(request, "to"),
         };
-        versions.spent = request.get(VERSION).cloned().or(versions.spent.take());
         if let Some(version) = version.filter(|version| !version.is_null()) {
             versions.known.retain(|(other, _)| *other != value);
             versions.known.push_front((value, version));
