@@ -18,6 +18,7 @@ mod model;
 
 mod evidence;
 mod points;
+mod file_names;
 mod snapshot;
 
 mod protocol;

@@ -4,6 +4,8 @@ use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 
+use crate::file_names::fold;
+
 /// Maximum number of classes that are counted. Random file names could cause any number.
 const MAX_CLASSES: usize = 4096;
 /// The number of previous operations in a class.
@@ -26,7 +28,7 @@ pub enum Phase {
 pub struct Class {
     /// The phase in which the operations happen.
     pub phase: Phase,
-    /// The call and the path, with `#` for each number: `fsync wal/#.log`.
+    /// The call and the path, with `#` for each number or generated id: `fsync wal/#.log`.
     pub operation: String,
     /// The two previous operations since the program's start, oldest first.
     pub after: Vec<String>,
@@ -105,47 +107,9 @@ impl Points {
     }
 }
 
-/// Replaces decimal and hexadecimal numbers, and the random part of common temporary names, by `#`.
-fn fold(path: &str) -> String {
-    let mut folded = Vec::new();
-    for word in path.as_bytes().chunk_by(|a, b| a.is_ascii_alphanumeric() == b.is_ascii_alphanumeric()) {
-        let is_number = word.len() >= 8 || word.len() >= 4 && word.iter().any(u8::is_ascii_digit);
-        if is_number && word.iter().all(u8::is_ascii_hexdigit) {
-            folded.push(b'#');
-        } else if word.len() >= 9 && word.starts_with(b"tmp") {
-            folded.extend(b"tmp#");
-        } else if looks_random(word) {
-            folded.push(b'#');
-        } else {
-            folded.extend(word.iter().map(|byte| if byte.is_ascii_digit() { b'#' } else { *byte }));
-        }
-    }
-    folded.dedup_by(|a, b| *a == b'#' && *b == b'#');
-    String::from_utf8_lossy(&folded).into_owned()
-}
-
-/// Whether a word of mixed case has more capitals and digits than a name in camel case would have.
-fn looks_random(word: &[u8]) -> bool {
-    let lower = word.iter().filter(|byte| byte.is_ascii_lowercase()).count();
-    word.len() >= 8 && word.iter().any(u8::is_ascii_uppercase) && (1..=word.len() * 5 / 8).contains(&lower)
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    #[test]
-    fn numbers_are_folded() {
-        for (path, folded) in [
-            ("wal/0000000000000001-00000000000003af.wal", "wal/#-#.wal"),
-            ("db1/feed.31.log", "db#/feed.#.log"),
-            (".tmpXk3aBq", ".tmp#"),
-            ("S-R3F-powaAWPr/acceptedEpoch/MANIFEST", "S-R#F-#/acceptedEpoch/MANIFEST"),
-            ("größe", "größe"),
-        ] {
-            assert_eq!([fold(path), fold(folded)], [folded; 2]);
-        }
-    }
 
     #[test]
     fn a_skip_delays_no_other_pattern() {

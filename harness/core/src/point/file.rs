@@ -25,8 +25,8 @@ pub enum NodePhase {
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct CrashPoint {
-    /// The operation and its file, such as `rename snapshot.new`. Numbers in the name are replaced by a
-    /// placeholder, so that numbered files match alike.
+    /// The operation and its file, such as `rename snapshot.new`. Numbers and generated ids in the name are
+    /// replaced by a placeholder, so that such files match alike.
     pub operation: String,
     /// Up to two operations that come right before it, in order.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
