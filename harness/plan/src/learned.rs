@@ -13,6 +13,7 @@ use serde::{Deserialize, Serialize};
 
 use super::Avoidance;
 use crate::derives::JsonSchema;
+use crate::is_first_start;
 
 /// The observations of one or more runs with the adaptive nemesis.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
@@ -136,6 +137,22 @@ impl Learned {
 
     pub(crate) fn is_empty(&self) -> bool {
         *self == Learned::default()
+    }
+
+    /// Whether a crash point of the first start was seen.
+    pub fn knows_first_start(&self) -> bool {
+        self.points.iter().any(|(point, _)| is_first_start(Some(point)))
+    }
+
+    /// Whether the first start has crash points, and none of them has had a crash.
+    pub fn lacks_first_start_crash(&self) -> bool {
+        let mut own = self.points.iter().filter(|(point, _)| is_first_start(Some(point)));
+        self.knows_first_start() && own.all(|(_, tries)| tries.faults() == 0)
+    }
+
+    /// Removes the crash points of the first start, so that a run with these observations has no crash there.
+    pub fn forget_first_start(&mut self) {
+        self.points.retain(|point| !is_first_start(Some(point)));
     }
 
     /// Adds the result of one wait for a reaction.

@@ -99,12 +99,22 @@ impl super::Random {
 
 impl Plan {
     /// Whether the run crashes nodes during their first start, before the system file's `setup` runs.
+    ///
+    /// Random faults do so only at the points that an earlier run has seen. So the first cluster is always
+    /// tested while it runs, where a fault can lose data.
     pub fn crashes_in_first_start(&self) -> bool {
         let Some(random) = self.nemesis.random() else {
             return !self.nemesis.first_start_crashes().is_empty();
         };
-        self.nemesis.has_crash_points()
+        self.can_search_first_start()
+            && random.learned.knows_first_start()
             && !random.learned.avoided.has_first_start()
+    }
+
+    /// Whether random faults may crash the system during its first start, in this run or in a later one.
+    pub fn can_search_first_start(&self) -> bool {
+        self.nemesis.random().is_some()
+            && self.nemesis.has_crash_points()
             && first_start_obstacle(&self.system, self.nodes).is_none()
     }
 }

@@ -25,6 +25,8 @@ const SCENARIO: Duration = Duration::from_secs(5);
 pub(crate) const SHUTDOWN: Duration = Duration::from_secs(1);
 /// The time for the checkers and the report, as a share of the run.
 pub(crate) const CHECKING: f64 = 0.03;
+/// The budget is divided by this number to limit all crashes in the first start.
+const FIRST_STARTS: u32 = 5;
 
 /// A deadline on the clock of a host. The default has none, and never reads the clock.
 #[derive(Clone, Debug, Default)]
@@ -52,6 +54,11 @@ impl TimeBudget {
     /// The time that is left for runs, apart from their report. `None` without a deadline.
     pub fn left_before_report(&self) -> Option<Duration> {
         Some(self.left()?.saturating_sub(wrap_up(self.length)))
+    }
+
+    /// The part of the budget that crashes in the first start may take. Unlimited without a deadline.
+    pub(crate) fn share_of_first_starts(&self) -> Duration {
+        if self.start.is_some() { self.length / FIRST_STARTS } else { Duration::MAX }
     }
 
     /// The time since the deadline in whole seconds, rounded up. `None` until the deadline has passed.

@@ -23,6 +23,8 @@ struct State {
     running: BTreeMap<u64, Running>,
     /// The time that the latest finished run needed for its start and its final checks.
     overhead: Duration,
+    /// The time that all runs have spent on crashes in the first start.
+    time_in_first_starts: Duration,
     /// The kinds of fault that any run has injected.
     injected: BTreeSet<FaultKind>,
     /// A file or socket outside the folders of the runs that a node has had open.
@@ -60,14 +62,26 @@ impl Experience {
     }
 
     /// Adds what was learned to a plan whose run is about to begin.
+    ///
+    /// A failure in the first start would end the search, and matters less than lost data. So a run learns
+    /// the points of the first start only when another has finished, and has checked its data.
     pub fn begin(&self, plan: &mut Plan) -> SearchRun {
         let mut state = self.state();
-        plan.learn(&state.total());
+        let mut learned = state.total();
+        if !state.learned.knows_first_start() {
+            learned.forget_first_start();
+        }
+        plan.learn(&learned);
         state.running.insert(plan.seed.0, Running::default());
         if state.running.len() > 1 {
             state.running.values_mut().for_each(|run| run.has_overlapped = true);
         }
         SearchRun { search: self.clone(), seed: plan.seed.0 }
+    }
+
+    /// See [`Learned::lacks_first_start_crash`].
+    pub fn lacks_first_start_crash(&self) -> bool {
+        self.state().learned.lacks_first_start_crash()
     }
 
     /// A file or socket that several clusters at once would share.
@@ -117,6 +131,15 @@ impl SearchRun {
         state.injected.clone()
     }
 
+    /// The time that the runs of the search have spent on crashes in the first start.
+    pub(crate) fn time_in_first_starts(&self) -> Duration {
+        self.search.state().time_in_first_starts
+    }
+
+    pub(crate) fn observe_first_starts(&self, time: Duration) {
+        self.search.state().time_in_first_starts += time;
+    }
+
     /// Records what the nodes of this run have open outside its folder, if anything.
     pub(crate) fn observe_fixed_path(&self, path: Option<PathBuf>) {
         let mut state = self.search.state();
@@ -157,5 +180,27 @@ mod tests {
         assert_eq!(second.exchange(Learned::default(), overhead).as_ref(), Some(&learned));
         let stored = assemble(&serde_json::to_string(&plan.to_file()).unwrap());
         assert_eq!(stored.nemesis.random().unwrap().learned, learned);
+    }
+
+    #[test]
+    fn only_a_finished_run_passes_on_the_points_of_the_first_start() {
+        crate::register_systems();
+        let file = parse("plan", r#"{"version": 1, "system": "raft", "black-box": true}"#).unwrap();
+        let plan = Request::new(file).resolve_or(1).unwrap();
+        let points = r#"{"points": {"points": [
+            {"point": {"operation": "create db", "during": "first-start"}},
+            {"point": {"operation": "write db"}}]}}"#;
+        let learned: Learned = serde_json::from_str(points).unwrap();
+        let experience = Experience::default();
+        let next_run = |seed| {
+            let mut plan = plan.with_seed(rashomon_core::Seed(seed));
+            experience.begin(&mut plan);
+            let learned = &plan.nemesis.random().unwrap().learned;
+            (learned.points.iter().count(), learned.knows_first_start())
+        };
+        experience.begin(&mut plan.clone()).exchange(learned.clone(), Duration::ZERO);
+        assert_eq!(next_run(2), (1, false));
+        experience.state().learned.add(&learned);
+        assert_eq!(next_run(3), (2, true));
     }
 }

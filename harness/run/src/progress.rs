@@ -64,7 +64,7 @@ pub enum Event<'a> {
     Healed(FaultId),
     /// A trial has ended. This event is sent again if the checkers later attribute a violation to the trial.
     Trial(&'a TrialResult),
-    /// A failure has ended a run, and a fresh cluster goes on with the test.
+    /// A run has ended, and a fresh cluster goes on with the test.
     FreshCluster,
     /// An invariant or a checker was violated.
     Violation(&'a str),

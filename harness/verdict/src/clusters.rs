@@ -11,7 +11,8 @@ use crate::known;
 const OTHER_RUN: &str = "other-run";
 
 /// Merges the verdicts of all clusters into one: the first with a violation, or else the last of those with
-/// the worst status. Returns its position, and the verdict with the trials and findings of all.
+/// the worst status. If all are valid, it is the first, which has had the most trials. Returns its position,
+/// and the verdict with the trials and findings of all.
 ///
 /// # Panics
 ///
@@ -20,7 +21,7 @@ pub fn combine(mut all: Vec<RunVerdict>) -> (usize, RunVerdict) {
     let status = Status::of_runs(all.iter().map(|verdict| (verdict.status, verdict.is_vacuous())));
     let mut worst = (0..all.len()).filter(|at| all[*at].status == status);
     let position = match status {
-        Status::Invalid => worst.next(),
+        Status::Invalid | Status::Valid => worst.next(),
         _ => worst.max_by_key(|at| !all[*at].is_vacuous()),
     };
     let position = position.expect("a test has a cluster");

@@ -96,6 +96,11 @@ impl PointCoverage {
         other.iter().for_each(|(point, tries)| self.record(point, tries));
     }
 
+    /// Keeps only the points that `is_kept` accepts.
+    pub fn retain(&mut self, is_kept: impl Fn(&Point) -> bool) {
+        self.0.retain(|point, _| is_kept(point));
+    }
+
     /// The points, in order.
     pub fn iter(&self) -> impl Iterator<Item = (&Point, Tries)> {
         self.0.iter().map(|(point, tries)| (point, *tries))

@@ -237,6 +237,9 @@ impl Explore<'_> {
             }
             self.view.count_case();
         });
+        if !sweep.is_over && first.can_search_first_start() && search.experience.lacks_first_start_crash() {
+            results.highlights.notes.push(rashomon_run::no_first_start_crash());
+        }
         results.error =
             error.map(|error| (if error.is_usage { Exit::Usage } else { Exit::Harness }, error.text));
         (sweep, results)

@@ -27,7 +27,11 @@ fn kill_at(operation: &str, during: &str) -> Value {
 
 /// The points of the crashes of the latest run.
 fn points(folder: &TempDir) -> Vec<Value> {
-    let schedule = read_to_string(folder.path().join("runs/latest/schedule.jsonl")).unwrap();
+    points_of(folder, "runs/latest")
+}
+
+fn points_of(folder: &TempDir, run: &str) -> Vec<Value> {
+    let schedule = read_to_string(folder.path().join(run).join("schedule.jsonl")).unwrap();
     schedule.lines().filter_map(|line| line.parse::<Value>().unwrap().get("point").cloned()).collect()
 }
 
@@ -54,9 +58,31 @@ pub(crate) fn a_search_counts_its_points_and_reports_no_correct_store() {
     let folder = folder("", &json!({"kinds": ["kill"], "adaptive": true, "crash-points": true}));
     let Outcome { ended, verdicts } = test(&folder, "--time-limit 6s -v");
     ended.exits(0).prints("crash points seen");
-    let coverage = &verdicts[0]["points"];
-    assert!(list(&coverage["points"]).any(|row| row["kills"] != 0), "{coverage}");
-    assert_eq!(coverage["faults"], points(&folder).len());
+    for verdict in &verdicts {
+        assert_eq!(verdict["points"]["faults"], points_of(&folder, verdict["run"].as_str().unwrap()).len());
+    }
+    assert_eq!(verdicts.iter().map(has_first_start_crash).collect::<Vec<_>>(), [false, true]);
+}
+
+fn has_first_start_crash(verdict: &Value) -> bool {
+    list(&verdict["points"]["points"]).any(|row| row["point"]["during"] == "first-start" && row["kills"] != 0)
+}
+
+/// A store that never starts again after a crash between its first two file operations.
+const FRAGILE_START: &str = "node.command = \"sh -c 'cd {dir}; [ -d a ] || mkdir a b; [ -d b ] || exit 1; \
+    exec test-store correct {node} {ip} {dir} {first}'\"";
+
+pub(crate) fn a_search_crashes_the_first_start_only_after_a_complete_run() {
+    let nemesis = json!({"kinds": ["kill"], "adaptive": true, "crash-points": true, "at-least": "1s"});
+    let folder = store::folder(FRAGILE_START, &json!({"version": 1, "nemesis": nemesis}).to_string());
+    let explore = |flags: &str| {
+        store::run(&mut command(&folder, &format!("explore store.toml --plan plan.json --seed 1 {flags}")))
+    };
+    let Outcome { ended, verdicts } = explore("--jobs 1");
+    ended.exits(1).prints("during the first start");
+    assert_eq!(verdicts[0]["valid"], "valid");
+    assert!(!has_first_start_crash(&verdicts[0]));
+    explore("--seeds 1").ended.exits(0).prints("no time for crashes in the first start");
 }
 
 pub(crate) fn a_failure_after_the_first_start_is_a_violation_only_if_the_crash_caused_it() {

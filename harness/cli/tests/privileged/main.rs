@@ -34,6 +34,7 @@ fn main() -> ExitCode {
         [DISKS]:
         crash_points::a_script_crashes_in_each_phase_and_a_replay_repeats_the_points,
         crash_points::a_search_counts_its_points_and_reports_no_correct_store,
+        crash_points::a_search_crashes_the_first_start_only_after_a_complete_run,
         crash_points::a_failure_after_the_first_start_is_a_violation_only_if_the_crash_caused_it,
         crash_points::a_secret_in_a_file_name_is_in_no_crash_point_and_no_copy,
         crash_points::a_point_that_never_comes_proves_nothing,

@@ -31,6 +31,7 @@ use crate::progress::{Event, Observer, Phase};
 use crate::trace::RunTrace;
 pub use error::RunError;
 pub use finished_run::FinishedRun;
+pub use notes::no_first_start_crash;
 use perform::{Performed, perform, write_plan};
 pub use scripted::{ScriptedRun, Transcript, simulate_script};
 pub use settings::Settings;

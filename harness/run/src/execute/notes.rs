@@ -55,6 +55,12 @@ pub(super) fn with_advice(plan: &Plan, reason: &str) -> String {
     }
 }
 
+/// The note of a test or a search that has ended before its crashes in the first start.
+pub fn no_first_start_crash() -> Note {
+    let text = "no time for crashes in the first start, which come after the first complete run";
+    Note::new(NoteKind::NotReached, text.to_owned())
+}
+
 /// A note that names the nodes that may still have been starting when the faults began.
 pub(super) fn unconfirmed_starts(plan: &Plan, nodes: &[NodeId]) -> Option<Note> {
     let nodes: Vec<String> = nodes.iter().map(ToString::to_string).collect();

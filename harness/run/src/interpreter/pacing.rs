@@ -142,7 +142,16 @@ impl<'a> Pacing<'a> {
     /// For how long a search for crash points may keep repeating the first start. This leaves time for two
     /// more starts: one up to the last crash, and the restart after it.
     pub(super) fn time_for_first_starts(&self) -> Duration {
-        self.time_to_prepare().saturating_sub(self.first_start * 2)
+        let spent = self.search.as_ref().map_or_default(SearchRun::time_in_first_starts);
+        let left = self.budget.share_of_first_starts().saturating_sub(spent);
+        left.min(self.time_to_prepare()).saturating_sub(self.first_start * 2)
+    }
+
+    /// Passes the time that this run has spent on crashes in the first start to the search.
+    pub(super) fn observe_first_starts(&self, time: Duration) {
+        if let Some(search) = &self.search {
+            search.observe_first_starts(time);
+        }
     }
 }
 
@@ -260,5 +269,22 @@ mod tests {
         };
         assert_eq!([time(0, 70), time(15, 55), time(20, 50), time(20, 0)], [20, 5, 0, 0]);
         assert!(time(0, u64::MAX) > 0);
+    }
+
+    #[test]
+    fn the_first_starts_of_all_runs_share_a_fifth_of_the_budget() {
+        crate::register_systems();
+        let file = rashomon_plan::parse("plan", r#"{"version": 1, "system": "raft"}"#).unwrap();
+        let mut plan = rashomon_plan::Request::new(file).resolve_or(1).unwrap();
+        let (experience, interrupted) = (crate::Experience::default(), AtomicBool::new(false));
+        let budget = TimeBudget::start(Duration::from_hours(50));
+        let times = [6, 2, 0].map(|spent| {
+            let search = Some(experience.begin(&mut plan));
+            let pacing = Pacing::new(budget.clone(), search, Duration::from_hours(1), &interrupted);
+            let time = pacing.time_for_first_starts();
+            pacing.observe_first_starts(Duration::from_hours(spent));
+            time.as_secs() / 3600
+        });
+        assert_eq!(times, [6, 2, 0]);
     }
 }

@@ -16,7 +16,7 @@ fn combine(all: &[&RunVerdict]) -> (usize, RunVerdict) {
 }
 
 #[test]
-fn the_main_cluster_is_the_first_with_a_violation_or_else_the_last_of_the_worst() {
+fn the_main_cluster_is_the_first_invalid_or_valid_one_or_else_the_last_of_the_worst() {
     let valid = &verdict(record(&[], None), None);
     let invalid = &verdict(exited(&[], EXIT), None);
     let starved = &verdict(stalled(stall(10, 15, 90), exited(&[], EXIT)), None);
@@ -25,7 +25,7 @@ fn the_main_cluster_is_the_first_with_a_violation_or_else_the_last_of_the_worst(
         ([starved, invalid, invalid], 1, Status::Invalid),
         ([starved, starved, valid], 1, Status::Unknown),
         ([valid, starved, vacuous], 1, Status::Unknown),
-        ([valid, valid, vacuous], 1, Status::Valid),
+        ([vacuous, valid, valid], 1, Status::Valid),
         ([vacuous, vacuous, vacuous], 2, Status::Unknown),
     ] {
         let (main, verdict) = combine(&all);

@@ -78,7 +78,7 @@ pub enum NoteKind {
     Pods,
     /// An inconclusive run was repeated without the suspected cause of its failure.
     ControlRun,
-    /// After a failure, the test continued with a fresh cluster.
+    /// The test continued with a fresh cluster.
     Continued,
     /// The file operations that a power failure before the first anomaly has lost.
     LostOperations,

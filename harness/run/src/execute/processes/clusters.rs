@@ -3,6 +3,8 @@
 //! A failure may leave a cluster broken, which ends its run. If the failure is known, or with `keep_going`, a
 //! fresh cluster takes over the remaining trials while the budget lasts. The worst run then gets the trials
 //! and the findings of all, so that a test still has one verdict and one report.
+//!
+//! A test with crash points ends with one more cluster, which is crashed during its first start.
 
 use std::collections::BTreeSet;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -11,14 +13,14 @@ use std::time::Duration;
 
 use rashomon_core::{FaultKind, Seed, Time};
 use rashomon_nemesis::{can_select, select_trials};
-use rashomon_plan::{Avoidance, Learned, Nemesis, Pacing, Plan};
+use rashomon_plan::{AdaptiveOptions, Avoidance, Learned, Nemesis, Pacing, Plan};
 use rashomon_results::trials::{TrialResult, TrialStatus};
 use rashomon_results::{Note, NoteKind, RunVerdict, Status};
 use rashomon_verdict::thresholds::MAX_CONTROL_RUNS;
 use rashomon_verdict::{InjectedFault, clusters};
 
 use crate::budget::final_waits;
-use crate::execute::{FinishedRun, RunError, Settings};
+use crate::execute::{FinishedRun, RunError, Settings, no_first_start_crash};
 use crate::progress::{Event, Logged, Observer};
 
 /// Maximum number of fresh clusters for a plan with random faults, which may hit the same known failure
@@ -43,6 +45,9 @@ pub fn live(
     let mut runs: Vec<FinishedRun> = Vec::new();
     let mut remainder = Remainder::default();
     let mut current = plan.clone();
+    // A search leaves the first start to its later runs.
+    let ends_with_first_start = settings.search.is_none() && postpones_first_start(plan);
+    let mut owes_first_start = ends_with_first_start;
     loop {
         match super::live::run(&current, MAX_CONTROL_RUNS, None, settings, observer, interrupted) {
             Ok(mut run) => {
@@ -76,11 +81,48 @@ pub fn live(
         } else {
             None
         };
+        let next = next.or_else(|| {
+            let is_due = has_passed(&runs, settings) && std::mem::take(&mut owes_first_start);
+            is_due.then(|| for_first_start(plan, &runs))?
+        });
         let Some(next) = next else { break };
         observer.event(&Event::FreshCluster);
         current = next;
     }
-    combine(runs, plan, settings)
+    let needs_first_start = ends_with_first_start && has_passed(&runs, settings);
+    let mut run = combine(runs, plan, settings)?;
+    if needs_first_start && run.facts.record.learned.lacks_first_start_crash() {
+        run.add_note(no_first_start_crash())?;
+    }
+    Ok(run)
+}
+
+fn postpones_first_start(plan: &Plan) -> bool {
+    plan.can_search_first_start() && !plan.crashes_in_first_start() && plan.selected_trials().is_empty()
+}
+
+/// Whether the test may go on after these clusters.
+fn has_passed(runs: &[FinishedRun], settings: &Settings) -> bool {
+    settings.keep_going || runs.iter().all(|run| is_acceptable(&run.verdict))
+}
+
+fn is_acceptable(verdict: &RunVerdict) -> bool {
+    verdict.status <= Status::Known || verdict.is_vacuous()
+}
+
+/// Returns the plan of a short run with crashes in the first start. Its few trials show whether the data that
+/// the last crash has left behind survives another one. `None` if the `runs` have seen no such crash point.
+fn for_first_start(plan: &Plan, runs: &[FinishedRun]) -> Option<Plan> {
+    let mut random = plan.nemesis.random()?.clone();
+    for run in runs {
+        random.learned.add(&run.facts.record.learned);
+    }
+    random.kinds.retain(|kind| matches!(kind, FaultKind::Kill | FaultKind::PowerOff));
+    let at_least = Some(Duration::ZERO);
+    random.pacing =
+        Pacing::Adaptive(AdaptiveOptions { at_least, crash_points: true, ..AdaptiveOptions::default() });
+    let next = plan.with_scenarios(&[]).changed(|plan| plan.nemesis = Nemesis::Random(random));
+    Some(next.expect("a plan stays valid with fewer kinds")).filter(Plan::crashes_in_first_start)
 }
 
 /// The trials that a test must still run.
@@ -96,10 +138,9 @@ impl Remainder {
     /// Returns the plan for the next cluster, given the `verdict` of the previous one. `None` if the test is
     /// over.
     fn after(&mut self, plan: &Plan, verdict: &RunVerdict, keep_going: bool) -> Option<Plan> {
-        let is_acceptable = verdict.status <= Status::Known || verdict.is_vacuous();
         let (not_run, run): (Vec<&TrialResult>, Vec<&TrialResult>) =
             verdict.trials.iter().partition(|trial| trial.status == TrialStatus::NotRun);
-        if !is_acceptable && !keep_going || verdict.is_cut_short && run.is_empty() {
+        if !is_acceptable(verdict) && !keep_going || verdict.is_cut_short && run.is_empty() {
             return None;
         }
         if verdict.is_cut_short {
@@ -130,6 +171,9 @@ impl Remainder {
 fn avoiding_failure(plan: &Plan, last: &FinishedRun) -> Option<Plan> {
     let Nemesis::Random(mut random) = plan.nemesis.clone() else { return None };
     random.learned.add(&last.facts.record.learned);
+    if postpones_first_start(plan) {
+        random.learned.forget_first_start();
+    }
     random.kinds.retain(|kind| !random.learned.avoided.has_kind(*kind));
     let tested = Duration::from_secs(last.verdict.totals.tested.since(Time::ZERO).as_secs());
     if let Pacing::Adaptive(options) = &mut random.pacing {

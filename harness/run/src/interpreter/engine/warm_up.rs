@@ -47,6 +47,13 @@ impl Interpreter<'_> {
         if !self.plan.crashes_in_first_start() {
             return health::await_first_write(self);
         }
+        let first_crash = self.world.now();
+        let result = self.start_service_with_crashes();
+        self.pacing.observe_first_starts(self.world.now().since(first_crash));
+        result
+    }
+
+    fn start_service_with_crashes(&mut self) -> Step {
         let has_crashed = self.crash_first_starts()?;
         let begun = self.world.now();
         let reason = match self.set_up_and_write() {
