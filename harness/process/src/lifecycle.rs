@@ -181,6 +181,11 @@ impl<P> Lifecycle<P> {
         matches!(self.state, ProcessState::Killed)
     }
 
+    /// Whether the process ended by itself or did not get ready, and no restart is scheduled.
+    pub fn has_crashed(&self) -> bool {
+        matches!(self.state, ProcessState::Crashed(_))
+    }
+
     /// Whether the process runs on another host, or in a pod.
     pub fn is_external(&self) -> bool {
         matches!(self.state, ProcessState::External)

@@ -195,6 +195,26 @@ fn a_program_may_exit_if_its_file_says_so_but_must_start_again() {
 }
 
 #[test]
+fn no_peer_is_awaited_after_a_node_has_exited_for_good() {
+    let node = r#"command = """sh -c 'mode=needs-primary; [ {node} = n1 ] && mode=then-cannot-start; \
+        exec test-store $mode {node} {ip} {dir} {first}'""""#;
+    let script = r#"{"at": "1500ms", "do": {"fault": "kill", "target": "all"}, "for": "200ms"}"#;
+    let run = Test { node, script, recovery_timeout: "30s", ..cluster("correct") }.run().violates("crash");
+    assert!(!run.verdict.to_string().contains("not-ready"), "{}", run.screen);
+}
+
+#[test]
+fn a_crash_ends_the_wait_for_the_errors_of_the_start() {
+    // The primary ends after a few writes, and the other nodes then fail all requests.
+    let file = r#"nodes = 3
+        node.command = """sh -c 'test-store correct {node} {ip} {dir} {first} & [ {node} = n1 ] || wait; \
+        until [ -n "$(find {dir} -name log -size +2k)" ]; do sleep 0.02; done; exit 3'""""#;
+    let run = rashomon(&mut command(&folder(file, ""), "test store.toml --rate 20 --seed 4 --full-length"));
+    let run = run.violates("crash");
+    assert!(!run.screen.contains("the errors of the start"), "{}", run.screen);
+}
+
+#[test]
 fn the_restart_policy_decides_whether_a_program_returns_after_it_lost_a_child() {
     let run = |policy: &str| {
         let parent = r#"node.command = 'sh -c "test-store correct {node} {ip} {dir} {first}; exit 0"'"#;

@@ -253,6 +253,10 @@ impl LiveWorld {
             if starting.is_empty() {
                 break;
             }
+            // The others may need a node that stays down, and would then use up their whole timeout.
+            if let Some(node) = self.nodes.iter().find(|node| node.lifecycle.has_crashed()) {
+                return not_healed(format!("{} has crashed", node.id));
+            }
             self.pump(self.now() + SETTING_TIMEOUT);
         }
         if let Some(node) = self.ping(self.config.ready_timeout).first() {

@@ -188,6 +188,7 @@ impl Interpreter<'_> {
     }
 
     /// Runs the clients until the baseline stands. A slow system gets fewer requests in each of its rounds.
+    /// A crash ends the wait, since errors may go on for as long as the node is down.
     pub(super) fn gather_requests(&mut self) -> Step {
         let time =
             self.plan.time_limit.min(self.pacing.time_to_prepare()).clamp(SAMPLING_TIME, MAX_BASELINE_TIME);
@@ -196,7 +197,13 @@ impl Interpreter<'_> {
         loop {
             let restarts = self.baseline.restarts();
             let has_restarted = |run: &Interpreter<'_>| run.baseline.restarts() != restarts;
-            self.run_clients(time, &mut until(|run| run.baseline.is_complete() || has_restarted(run)))?;
+            let is_over = |run: &Interpreter<'_>| {
+                run.baseline.is_complete() || has_restarted(run) || !run.crashed().is_empty()
+            };
+            self.run_clients(time, &mut until(is_over))?;
+            if !self.crashed().is_empty() {
+                return Ok(());
+            }
             if !has_restarted(self) {
                 self.baseline.review(self.now());
             }
@@ -214,12 +221,14 @@ impl Interpreter<'_> {
     }
 
     /// Waits until each health check has passed once more since its node got ready, or fails for good.
+    /// A crash ends the wait.
     fn gather_health_checks(&mut self) -> Step {
         let start = self.now();
         let mut is_announced = false;
         for node in start_health_checks(self.world) {
             while !self.baseline.has_health_checks(node, self.elapsed(start))
                 && start_health_checks(self.world).contains(&node)
+                && self.crashed().is_empty()
             {
                 if self.elapsed(start) >= SAMPLING_TIME && !std::mem::replace(&mut is_announced, true) {
                     self.announce_wait(
