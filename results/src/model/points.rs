@@ -184,6 +184,7 @@ mod tests {
     #[test]
     fn every_fault_that_can_begin_at_a_point_is_counted() {
         let kinds = FaultKind::builtin().filter(|kind| kind.takes_crash_point() || kind.is_connection());
-        assert_eq!(kinds.collect::<Vec<_>>(), Tries::KINDS);
+        // A program for Maelstrom can be paused at a message.
+        assert_eq!(kinds.chain([FaultKind::Pause]).collect::<Vec<_>>(), Tries::KINDS);
     }
 }

@@ -216,8 +216,14 @@ fn table(summary: &Summary<'_>, columns: Range<usize>, width: usize) -> Table {
     let names =
         row(&describe::clean(title, usize::MAX), shown, |(name, _)| describe::clean(name, usize::MAX));
     let mut table = Table::new(&names.iter().map(|name| (name.as_str(), Align::Left)).collect::<Vec<_>>());
-    let (name, cells) = &summary.correctness;
-    table.row(row(name, &cells[columns.clone()], |cell| cell.median.clone()));
+    let add = |table: &mut Table, name: &str, cells: &[Cell]| {
+        let cells = &cells[columns.clone()];
+        table.row(row(name, cells, |cell| cell.median.clone()));
+        if cells.iter().any(|cell| !cell.interval.is_empty()) {
+            table.row(row("", cells, |cell| cell.interval.clone()));
+        }
+    };
+    add(&mut table, &summary.correctness.0, &summary.correctness.1);
     table.row(row("runs", shown, |(_, runs)| verdict(runs).1));
     if let Some(nodes) = summary.nodes() {
         table.row(row("nodes", &nodes[columns.clone()], String::clone));
@@ -227,11 +233,7 @@ fn table(summary: &Summary<'_>, columns: Range<usize>, width: usize) -> Table {
             table.heading(line);
         }
         for (name, cells) in lines {
-            let cells = &cells[columns.clone()];
-            table.row(row(&format!("  {name}"), cells, |cell| cell.median.clone()));
-            if cells.iter().any(|cell| !cell.interval.is_empty()) {
-                table.row(row("", cells, |cell| cell.interval.clone()));
-            }
+            add(&mut table, &format!("  {name}"), cells);
         }
     }
     table

@@ -246,9 +246,9 @@ fn conclusion(
     let evidence = if tested == 0 {
         format!("all {total} are exactly the same")
     } else if level == total {
-        format!("all {total} are within the noise")
+        format!("all {total} are close")
     } else {
-        format!("{level} of {total} are within the noise, and the rest is uncertain")
+        format!("{level} of {total} are close, and the rest needs more --seeds")
     };
     let suspect = first(Contrast::is_suspect).map(|position| format!(" {}", sentence(position)));
     format!("{nothing}: {evidence}.{}", suspect.unwrap_or_default())

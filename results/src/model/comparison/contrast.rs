@@ -112,9 +112,9 @@ impl Sample {
 pub(crate) enum Certainty {
     /// It is larger than the spread of the runs, and too large for chance.
     Clear,
-    /// The intervals are apart, but among so many figures that may be chance.
+    /// The intervals are too wide to say, or they are apart, but among so many figures that may be chance.
     Inconclusive,
-    /// The intervals overlap, or the difference is too small to measure or to matter.
+    /// The difference is shown to be too small to measure or to matter.
     WithinNoise,
     /// Both sides have the same readings, as simulations with the same seeds do.
     Identical,
@@ -151,7 +151,8 @@ impl Contrast {
             _ if base.is_starved || other.is_starved => Certainty::Starved,
             _ if !base.estimate.is_confident || !other.estimate.is_confident => Certainty::TooFewRuns,
             Difference::Undecided => Certainty::LowerBound,
-            Difference::WithinNoise => Certainty::WithinNoise,
+            Difference::WithinNoise if other.is_close_to(&base, quantity) => Certainty::WithinNoise,
+            Difference::WithinNoise => Certainty::Inconclusive,
             _ if size(&base, &other) < SMALLEST => Certainty::WithinNoise,
             // This is the correction of Bonferroni.
             _ if base.chance(&other) * tested as f64 <= FALSE_POSITIVES => Certainty::Clear,

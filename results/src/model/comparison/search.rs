@@ -67,13 +67,13 @@ impl Search {
         self.system == column.system && self.value == column.value
     }
 
-    /// The result in a few words.
-    fn text(&self) -> String {
+    /// The result in a word or two, and its detail.
+    fn texts(&self) -> (&'static str, String) {
         match (self.valid, &self.finding) {
-            (Validity::Invalid, _) => format!("bug in seed {}", self.seed.unwrap_or_default()),
-            (Validity::Unknown, _) => "unknown".to_owned(),
-            (Validity::Valid, Some(_)) => "fails as expected".to_owned(),
-            (Validity::Valid, None) => format!("no bug in {}", counted(self.seeds, "seed", "seeds")),
+            (Validity::Invalid, _) => ("bug", format!("in seed {}", self.seed.unwrap_or_default())),
+            (Validity::Unknown, _) => ("unknown", String::new()),
+            (Validity::Valid, Some(_)) => ("fails", "as expected".to_owned()),
+            (Validity::Valid, None) => ("no bug", format!("in {}", counted(self.seeds, "seed", "seeds"))),
         }
     }
 }
@@ -92,11 +92,12 @@ impl Comparison {
         })
     }
 
-    /// Whether the search or a measured run has found a bug in this column. Such a column wins no row.
+    /// Whether the search or a measured run has found a bug in this column, even an expected one. Such a
+    /// column wins no row.
     pub(super) fn has_bug(&self, column: &Condition) -> bool {
         let is_own =
             |run: &&MeasuredRun| run.condition.system == column.system && run.condition.value == column.value;
-        self.search(column).is_some_and(|search| search.valid == Validity::Invalid)
+        self.search(column).is_some_and(|search| search.finding.is_some())
             || self.runs.iter().filter(is_own).any(MeasuredRun::has_bug)
     }
 
@@ -104,23 +105,24 @@ impl Comparison {
     pub(super) fn correctness(&self) -> Line {
         let cell = |runs: Vec<&MeasuredRun>| {
             let search = self.search(&runs[0].condition);
-            let median = match search {
-                Some(search) if search.valid == Validity::Invalid => search.text(),
-                _ if runs.iter().any(|run| run.has_bug()) => "bug in a measured run".to_owned(),
-                Some(search) => search.text(),
-                None => "not searched".to_owned(),
+            let (result, interval) = match search {
+                Some(search) if search.valid == Validity::Invalid => search.texts(),
+                _ if runs.iter().any(|run| run.has_bug()) => ("bug", "in a run below".to_owned()),
+                Some(search) => search.texts(),
+                None => ("not searched", String::new()),
             };
             let is_better = self.has_bug(&runs[0].condition).then_some(false);
-            Cell { median, interval: String::new(), is_better }
+            Cell { median: result.to_owned(), interval, is_better }
         };
         ("correct".to_owned(), self.columns().into_iter().map(cell).collect())
     }
 
-    /// A sentence for each search that is not valid, the invalid ones first.
+    /// A sentence for each search that has found a violation, or is unknown.
     pub(super) fn failed_searches(&self) -> Vec<(Validity, String)> {
         let sentence = |(subject, search): (String, &Search)| {
             let reason = match (search.valid, &search.finding, search.seed) {
-                (Validity::Valid, ..) => return None,
+                (Validity::Valid, None, _) => return None,
+                (Validity::Valid, Some(finding), _) => format!("has a violation that is expected: {finding}"),
                 (Validity::Invalid, Some(finding), Some(seed)) => {
                     format!("is INVALID: {finding}, in seed {seed} of its search")
                 }
