@@ -37,13 +37,20 @@ fn check(checker: &str, text: &str, expected: [&[u8]; 4]) {
 fn a_set_lacks_only_what_was_acknowledged_before_the_read() {
     check("set", "ok add 1; ok add 2; ok read []; ok read [1]", [&[1, 1], &[3, 3], &[], &[0]]);
     check("set", "info add 1; fail add 2; 0 invoke add 3; ok read []; 0 ok add 3", [&[0], &[], &[], &[0]]);
-    check("set", "ok add 1; ok add 2; end; ok read [1,1]; ok read []", [&[], &[], &[1], &[1]]);
+    check("set", "ok add 1; ok add 2; end; ok read [1,1]; ok read []", [&[], &[], &[2], &[1]]);
+    // A replica that only lags has lost nothing.
+    check("set", "ok add 1; end; ok read []; ok read [1]", [&[], &[], &[0], &[0]]);
     check("or-set", "ok add 1; ok read []; info remove 1; end; ok read []", [&[1], &[1], &[0], &[0]]);
 }
 
 #[test]
 fn a_register_is_stale_only_if_its_value_is_certainly_older() {
-    check("register", "ok write 1; ok cas [1,2]; ok write 3; end; ok read 1", [&[], &[], &[2], &[]]);
+    check("register", "ok write 1; ok cas [1,2]; ok write 3; end; ok read 1", [&[], &[], &[], &[]]);
+    check(
+        "register",
+        "ok write 1; ok delete null; ok read null; ok write 2; ok read null",
+        [&[0, 1], &[1], &[], &[]],
+    );
     check("register", "ok write 1; ok cas [1,2]; ok write 3; ok read 1", [&[1], &[3], &[], &[]]);
     check("register", "ok write 1; ok read null; end; ok read 1", [&[1], &[1], &[0], &[]]);
     for fresh in [

@@ -13,8 +13,6 @@ use super::plots::{axis_of, colour};
 const MAX_DOTS: usize = 100;
 /// The number of letters that fit into a line of the title of a file.
 const MAX_TITLE: usize = 70;
-/// The number of letters that fit below the smallest plot.
-const MAX_AXIS_TITLE: usize = 44;
 /// The height of a line of text, and the approximate width of a letter, in pixels.
 const LINE: f64 = 18.0;
 const LETTER: f64 = 7.0;
@@ -82,7 +80,7 @@ fn plot(comparison: &Comparison, row: &Row<'_>, width: f64, height: f64) -> (Cha
     let places = grouped(&comparison.runs, place);
     let letters = (Chart::inner_width(width) / LETTER) as usize / places.len();
     let x = Axis::named(places.iter().map(|(name, _)| describe::clean(name, MAX_TITLE)), letters);
-    let x = x.titled(describe::shortened(comparison.varied.as_deref().unwrap_or("system"), MAX_AXIS_TITLE));
+    let x = x.titled(comparison.varied.as_deref().unwrap_or("system"));
     let chart = Chart { width, height, x, y: axis_of(&row.quantity, highest * 1.2, 5.0) };
     let has_lines = comparison.varied.is_some()
         && places

@@ -127,7 +127,7 @@ impl Comparison {
         let keys: Vec<String> = self.quantities().into_iter().map(|quantity| quantity.key).collect();
         let labels: BTreeSet<&String> = self.runs.iter().flat_map(|run| run.labels.keys()).collect();
         let changes = self.changes();
-        let first = "system,system_version,workload,value,fault,rate,seed,valid,complete,starved";
+        let first = "system,system_version,workload,value,fault,rate,seed,valid,complete,starved,search";
         // A varied rate has a column anyway.
         let is_new = |(name, _): &&(String, String)| first.split(',').all(|other| other != name);
         let line = |run: &MeasuredRun| {
@@ -136,6 +136,7 @@ impl Comparison {
             let texts = [&condition.system, system_version, &condition.workload, &value, &condition.fault];
             let mut cells = texts.map(|text| csv::text(text)).to_vec();
             cells.push(format!("{},{seed},{valid},{complete},{starved}", condition.rate));
+            cells.push(self.search(condition).map_or_default(|search| search.valid.to_string()));
             cells.extend(condition.varied.iter().filter(is_new).map(|(_, value)| csv::text(value)));
             let numbers = keys.iter().map(|key| readings.get(key).map(|reading| reading.value.to_string()));
             let words = labels.iter().map(|name| run.labels.get(*name).map(|text| csv::text(text)));

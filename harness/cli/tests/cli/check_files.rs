@@ -143,7 +143,7 @@ fn a_refusal_names_its_cause() {
         ("check cut.edn", "cut.edn:1: the file ends within a character"),
         ("sim raft --plan /dev/zero", "more than 67108864 bytes"),
         ("sim raft --plan quoted.toml", "a whole number from 0 to 65535, without quotes"),
-        ("test shop.toml.txt", "its name does not end in .toml"),
+        ("test shop.toml.txt", "the name of a system file ends in .toml"),
         ("sim raft --time-limit 1,5s", "a point, not a comma"),
     ] {
         run(&folder, arguments).exits(254).logs(cause);

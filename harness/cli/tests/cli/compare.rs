@@ -196,7 +196,7 @@ fn the_table_says_how_its_columns_differ() {
             crate::support::run(&folder, &format!("compare {arguments} --sim --search 0s --rate 20 -t 3s"));
         ended.exits(0).stdout.split_whitespace().collect::<Vec<_>>().join(" ")
     };
-    assert!(compare("raft ceph --nemesis none").contains("`nodes` is 5 for raft, 10 for ceph"));
+    assert!(compare("raft ceph --nemesis none").contains("nodes 5 10"));
     assert!(compare("raft dynamo --nemesis kill").contains("target leader node"));
     assert!(compare("raft zab --nemesis kill --target one --seeds 5").contains("has hit different roles"));
     assert!(compare("raft --nemesis none --vary nodes=3,5").contains("10 clients"));
@@ -226,14 +226,15 @@ fn the_answer_comes_first_and_names_a_leader_that_serves_no_client() {
     crate::support::run(&folder, partition).prints("But share of stale reads is");
     let text = compare("raft primary_backup ceph");
     for part in [
-        "ceph is not comparable with raft: the fault hit its leader (monitor)",
+        "The best median is that of ceph",
+        "has hit different roles",
         "send no requests to its monitors",
         "4 nodes instead of the usual 5 for raft; 1 view-service + 3 servers for primary_backup; 3 monitors",
     ] {
         assert!(text.contains(part), "{part}: {text}");
     }
     let text = compare("raft ceph --nodes 10");
-    assert!(text.contains("ceph is not comparable with raft: the fault hit its leader (monitor)."), "{text}");
+    assert!(text.contains("send no requests to its monitors"), "{text}");
 }
 
 #[test]

@@ -130,7 +130,7 @@ fn suites_have_the_documented_fields() {
         "sim raft --seeds 200 --bug leader-counts-twice --no-shrink --no-trace --json -t 3s",
         "test echo --times 2 --time-limit 300ms --json",
         "sim raft redlock --seeds 2 -t 2s --rate 50 --baseline runs --json",
-        "zoo echo --seeds 2 --search 1ms --json",
+        "zoo echo --seeds 2 --json",
         "merge runs --json",
     ] {
         document(&json(folder.path(), arguments), &fields("Suite"), arguments);
@@ -185,7 +185,8 @@ fn junit_files_carry_the_identity_of_each_case() {
 #[test]
 fn a_comparison_has_the_documented_fields() {
     let folder = tempfile::tempdir().unwrap();
-    let comparison = json(folder.path(), "compare raft --sim --nemesis kill --rate 20 --seeds 2 --json");
+    let comparison =
+        json(folder.path(), "compare raft --sim --nemesis kill --rate 20 --seeds 2 --search 1ms --json");
     document(&comparison, &fields("Comparison"), "comparison");
     let later =
         json(folder.path(), "compare raft --sim --nemesis kill --rate 20 --search 0s --baseline runs --json");

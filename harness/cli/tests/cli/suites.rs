@@ -51,7 +51,7 @@ fn a_named_system_is_never_skipped_and_one_must_be_left() {
         ("sim services echo --workload lock", "echo: --workload: unknown workload `lock`"),
         ("test consensus --workload lock", "no system is left"),
         ("explore raft paxso", "did you mean `paxos`?"),
-        ("explore --all --budget 20s --jobs 1", "for each system in turn"),
+        ("explore --all --budget 20s --jobs 1", "systems in turn"),
         ("sim raft --all", "cannot be used with"),
     ] {
         run(&folder, arguments).exits(254).logs(error);

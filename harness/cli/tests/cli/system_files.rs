@@ -108,6 +108,7 @@ nats.address = '{ip}:1'
 etcd.address = '{ip}:1'
 zookeeper.address = '{ip}:1'
 command.command = 'sh'
+maelstrom = {}
 stdio = {}";
 
 /// Writes [`FILE`] with one more value, at a path with dots. Returns its contents and its name.

@@ -27,7 +27,7 @@ pub struct PlanFile {
     /// The version of the format. Every version since 1 is accepted.
     #[arg(skip)]
     pub version: u64,
-    /// A system file, a Compose file, a program for Maelstrom, or a name from `rashomon list systems`.
+    /// A system file, Compose file, Maelstrom program, or name from `rashomon list systems`.
     ///
     /// Several Compose files are merged: `compose.yaml,ci.yaml`.
     #[serde(default, skip_serializing_if = "Option::is_none")]

@@ -146,7 +146,7 @@ impl Comparison {
         let best = others.iter().find(|cell| !self.has_bug(cell.condition()))?;
         let [best, worst] =
             [best, worst].map(|cell| format!("{} ({})", self.subject(cell.condition()), cell.marked_text()));
-        Some(format!(" Best is {best}, and worst is {worst}."))
+        Some(format!(" The best median is that of {best}, and the worst that of {worst}."))
     }
 
     /// Every figure of every column that has a base, the largest differences first.

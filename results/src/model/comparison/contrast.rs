@@ -250,7 +250,7 @@ fn size(base: &Sample, other: &Sample) -> f64 {
     (other - base).abs() / base.abs().max(other.abs()).max(f64::MIN_POSITIVE)
 }
 
-/// Whether a figure counts lost writes, where even a zero is worth a row.
-pub(super) fn is_loss(quantity: &Quantity) -> bool {
-    quantity.name == DAMAGE[0]
+/// Whether even a zero is worth a row: no writes were lost, or no request was served.
+pub(super) fn shows_zero(quantity: &Quantity) -> bool {
+    quantity.name == DAMAGE[0] || quantity.better == Better::Higher
 }

@@ -65,8 +65,8 @@ impl RelativeLimit {
     fn judge(self, earlier: &Sample, now: &Sample, tested: usize) -> (Validity, String) {
         let RelativeLimit { metric, percent, .. } = self;
         let slack = resolution(&metric.quantity(), [earlier.rate, now.rate]);
-        let raised = |reading: Reading| reading.value * (1.0 + f64::from(percent) / 100.0) + slack;
-        let allowed = earlier.mapped(|reading| Reading::exact(raised(reading)));
+        let raised = |reading: Reading| reading.value * (1.0 + f64::from(percent) / 100.0);
+        let allowed = earlier.mapped(|reading| Reading::exact(raised(reading) + slack));
         let [from, to] = [earlier, now].map(|sample| sample.estimate.median);
         let is_above = to.value > raised(from);
         // The tests allow for a difference in either direction, and only one of them fails.
@@ -81,6 +81,10 @@ impl RelativeLimit {
             unknown("the true value behind ≥ may be higher; try a longer --time-limit")
         } else if !is_above {
             (Validity::Valid, format!("within the limit of +{percent}%"))
+        } else if to.value <= slack {
+            (Validity::Valid, "which is too short to measure at this --rate".to_owned())
+        } else if to.value <= raised(from) + slack {
+            unknown("requests are too far apart to measure that; raise --rate in both comparisons")
         } else if allowed.chance(now) <= accepted {
             (Validity::Invalid, format!("clearly above the limit of +{percent}%"))
         } else {
@@ -122,6 +126,14 @@ mod tests {
             let (found, text) = LIMIT.judge(&sample(usual), &sample(now.iter().copied()), 1);
             assert!(found == valid && text.contains(reason), "{now:?}: {found}, {text}");
         }
+    }
+
+    #[test]
+    fn a_low_rate_hides_no_growth() {
+        let rare =
+            |value: f64| Sample::new((0..5).map(|seed| (seed, Reading::exact(value))), false, 5).unwrap();
+        let (valid, text) = LIMIT.judge(&rare(200.0), &rare(550.0), 1);
+        assert!(valid == Validity::Unknown && text.contains("raise --rate"), "{text}");
     }
 
     #[test]

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use rashomon_core::figure::Unit;
 use serde::Serialize;
 
-use super::contrast::{Sample, is_loss};
+use super::contrast::{Sample, shows_zero};
 use super::statistics::Estimate;
 use super::{Comparison, Condition, MeasuredRun, grouped};
 use crate::model::measurement::{Metric, Quantity, Reading, Window, joined};
@@ -100,7 +100,7 @@ impl Comparison {
     /// zero in every run. Rows that only repeat another one are left out too.
     pub fn shown_rows(&self) -> (Vec<Row<'_>>, Option<String>) {
         let (zero, mut rows): (Vec<Row<'_>>, Vec<Row<'_>>) =
-            self.rows().into_iter().partition(|row| row.is_zero() && !is_loss(&row.quantity));
+            self.rows().into_iter().partition(|row| row.is_zero() && !shows_zero(&row.quantity));
         rows.dedup_by(|row, previous| row.repeats(previous));
         let mut names: Vec<String> = Vec::new();
         for row in &zero {

@@ -22,6 +22,8 @@ pub struct Search {
     pub valid: Validity,
     /// How many seeds have run.
     pub seeds: u64,
+    /// Whether it had the default options, since those of the column are beyond the promises of the system.
+    pub default_options: bool,
     /// The title of the first violation, also if that is expected.
     pub finding: Option<String>,
     /// The seed that has this violation.
@@ -36,7 +38,7 @@ pub struct Search {
 
 impl Search {
     /// Summarizes the search of the column that has this condition.
-    pub fn new(column: &Condition, suite: &Suite) -> Search {
+    pub fn new(column: &Condition, default_options: bool, suite: &Suite) -> Search {
         let first = |status: Status| suite.cases.iter().find(|case| case.status == status);
         let violation = first(Status::Invalid);
         let shown = violation.or_else(|| first(Status::Known));
@@ -55,9 +57,12 @@ impl Search {
                 Status::Invalid => Validity::Invalid,
             },
             seeds: suite.cases.iter().filter(counts).count() as u64,
+            default_options,
             finding: shown.map(title),
             seed: shown.and_then(|case| case.info.seed),
-            summary: violation.map_or(&suite.summary, |case| &case.summary).clone(),
+            summary: violation
+                .map_or(suite.problems.first().unwrap_or(&suite.summary), |case| &case.summary)
+                .clone(),
             command: violation.map_or(&suite.info, |case| &case.info).command.clone().unwrap_or_default(),
             report: violation.and_then(Case::run_name).map(|run| format!("{run}/report.html")),
         }
@@ -73,6 +78,7 @@ impl Search {
             (Validity::Invalid, _) => ("bug", format!("in seed {}", self.seed.unwrap_or_default())),
             (Validity::Unknown, _) => ("unknown", String::new()),
             (Validity::Valid, Some(_)) => ("fails", "as expected".to_owned()),
+            (Validity::Valid, None) if self.default_options => ("no bug", "with default options".to_owned()),
             (Validity::Valid, None) => ("no bug", format!("in {}", counted(self.seeds, "seed", "seeds"))),
         }
     }

@@ -11,7 +11,8 @@ use super::{Comparison, Condition, MeasuredRun, grouped};
 use crate::model::measurement::{Metric, Quantity, Reading, Window};
 
 const LEGEND: &str = "Medians with 90% confidence intervals, or with the range of fewer than five runs. Against the \
-    first column, or the first system with the same value: ↑ higher, ↓ lower, ≈ within 10%, ? too few seeds to say. \
+    first column, or the first system with the same value: ↑ higher, ↓ lower, ≈ within 10% or too close to measure, \
+    ? too few seeds to say. \
     ≥ is a lower bound: the end was not observed. A dash means that the runs did not show the metric.";
 
 /// A table with a column for each system and value.

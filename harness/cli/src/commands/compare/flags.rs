@@ -11,7 +11,7 @@ use crate::output::flags::FileArguments;
 
 const MAX_SEEDS: u64 = 100_000;
 
-/// Compare correctness, outages, consistency and speed of systems under the same load and faults.
+/// Compare the correctness, outages and speed of systems under the same faults.
 ///
 /// Each kind of fault in --nemesis gets a run on a new cluster: steady state, fault, heal, recovery. The
 /// default kinds are kill, partition and pause. A run ends when the system has recovered, or at

@@ -27,16 +27,20 @@ const SIMULATED_SEEDS: u64 = 200;
 const REAL_TIME: Duration = Duration::from_mins(1);
 
 /// The searches of all columns.
-pub(super) struct Searches {
+pub(super) struct Searches<'a> {
     verb: Verb,
     suite: SuiteArguments,
     budget: BudgetArguments,
-    columns: Vec<(Condition, Member)>,
+    /// A measured run of each column, with its search.
+    columns: Vec<(&'a Planned, Member)>,
 }
 
-impl Searches {
+impl<'a> Searches<'a> {
     /// Plans the searches. `measured` begins with a run of each column.
-    pub(super) fn new(arguments: &CompareArguments, measured: &[Planned]) -> Result<Searches, PlanError> {
+    pub(super) fn new(
+        arguments: &CompareArguments,
+        measured: &'a [Planned],
+    ) -> Result<Searches<'a>, PlanError> {
         let time = arguments.search.or((!arguments.sim).then_some(REAL_TIME));
         let mut searches = Searches {
             verb: if arguments.sim { Verb::Sim } else { Verb::Explore },
@@ -48,7 +52,7 @@ impl Searches {
             return Ok(searches);
         }
         for (column, planned) in Column::all(arguments)?.iter().zip(measured) {
-            let flags = flags_of_search(arguments, column, &planned.plan);
+            let flags = flags_of_search(arguments, column, &planned.plan)?;
             let refuse = |reason: String| {
                 wrong(
                     "--search",
@@ -60,12 +64,12 @@ impl Searches {
             if arguments.search.is_some() && !arguments.sim {
                 searches.budget.start().check_run(&member.first).map_err(refuse)?;
             }
-            searches.columns.push((planned.condition.clone(), member));
+            searches.columns.push((planned, member));
         }
         Ok(searches)
     }
 
-    fn series<'a>(&'a self, plan: &'a PlanArguments) -> SeriesFlags<'a> {
+    fn series<'s>(&'s self, plan: &'s PlanArguments) -> SeriesFlags<'s> {
         SeriesFlags {
             verb: self.verb,
             mode: if self.verb == Verb::Sim { Mode::Sweep } else { Mode::Search },
@@ -90,7 +94,7 @@ impl Searches {
     pub(super) fn run(&self, driver: &Driver, subject: impl Fn(&Condition) -> String) -> Vec<Search> {
         let bar = progress::counter(self.columns.len() as u64, "{spinner} {pos}/{len} searches  {elapsed}");
         let cores = std::thread::available_parallelism().map_or(1, usize::from);
-        let search = |(condition, member): &(Condition, Member)| {
+        let search = |(Planned { condition, plan, .. }, member): &(&Planned, Member)| {
             let jobs = if self.verb == Verb::Sim { cores } else { 1 };
             let column = ColumnSearch {
                 member,
@@ -107,7 +111,11 @@ impl Searches {
             sweep.required = sweep.required.max(1);
             let info = column.driver.suite_info(&member.first, &member.command_of_all(&column.series));
             bar.inc(1);
-            Search::new(condition, &sweep.into_suite(self.verb.name(), info, Shard::WHOLE))
+            Search::new(
+                condition,
+                rules_out_progress(plan),
+                &sweep.into_suite(self.verb.name(), info, Shard::WHOLE),
+            )
         };
         let searches = self.columns.iter().map(search).collect();
         bar.finish_and_clear();
@@ -116,7 +124,11 @@ impl Searches {
 }
 
 /// The flags of `sim` or `explore` for the system of a column. `measured` is a plan of its measurements.
-fn flags_of_search(arguments: &CompareArguments, column: &Column, measured: &Plan) -> PlanArguments {
+fn flags_of_search(
+    arguments: &CompareArguments,
+    column: &Column,
+    measured: &Plan,
+) -> Result<PlanArguments, PlanError> {
     let given = column.flags.fields.clone();
     let mut flags = PlanArguments {
         fields: PlanFile {
@@ -139,7 +151,10 @@ fn flags_of_search(arguments: &CompareArguments, column: &Column, measured: &Pla
         nemesis_interval: None,
         plan: None,
     };
-    if column.flags.plan.is_some() {
+    if let Some(path) = &column.flags.plan {
+        let (written, _) = rashomon_plan::read_with_names(path.as_ref())?;
+        flags.fields.nodes = flags.fields.nodes.or(written.nodes);
+        flags.fields.workload = flags.fields.workload.or(written.workload);
         let file = measured.to_file();
         let text = |value: Value| value.as_str().map_or_else(|| value.to_string(), str::to_owned);
         let options = file.options.into_iter().map(|(name, value)| (name, text(value)));
@@ -148,10 +163,15 @@ fn flags_of_search(arguments: &CompareArguments, column: &Column, measured: &Pla
     }
     // The options of a workload may not fit the other workloads that the search draws.
     flags.set.extend(column.flags.set.iter().filter(|text| !text.starts_with("workload.")).cloned());
-    if measured.system.ruled_out.iter().any(|(what, _)| *what == RuledOut::Progress) {
+    if rules_out_progress(measured) {
         flags.set.clear();
     }
-    flags
+    Ok(flags)
+}
+
+/// Whether the options of a plan are beyond the promises of its system.
+fn rules_out_progress(plan: &Plan) -> bool {
+    plan.system.ruled_out.iter().any(|(what, _)| *what == RuledOut::Progress)
 }
 
 /// The search of one column.

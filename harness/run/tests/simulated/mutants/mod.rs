@@ -91,6 +91,8 @@ fn is_caught(workload: &WorkloadInfo, refused: &[String], verdict: &RunVerdict) 
     };
     match verdict.valid {
         Validity::Invalid => true,
+        // No single miss of a cache is wrong.
+        Validity::Unknown if verdict.summary.contains("no read has hit") => true,
         Validity::Unknown => workload.ops.iter().any(is_named),
         Validity::Valid => false,
     }
