@@ -103,9 +103,10 @@ impl<'h> Entry<'h> {
                 continue;
             };
             let Some(end) = end else { continue };
-            let deleted = deletes.between(completed(&end), read).map(|delete| ("resurrected-value", delete));
+            let resurrected =
+                deletes.between(completed(&end), read).map(|delete| ("resurrected-value", delete));
             let overwritten = || Some(("stale-read", changes.between(completed(&end), read)?));
-            if let Some((name, change)) = deleted.or_else(overwritten) {
+            if let Some((name, change)) = resurrected.or_else(overwritten) {
                 anomalies.report(name, [write, end, change, *read], || {
                     let (what, op) = (describe(&change), change.invoke.index);
                     format!("{}, although {what} (op {op}) had replaced that value before it began", found())
@@ -139,7 +140,9 @@ impl Decide for Cache {
             entry.add(pair).map(|()| 4 * size_of::<Pair<'_>>())
         })?;
         let mut anomalies = Anomalies::within(budget);
-        entries.iter().for_each(|entry| entry.check(&mut anomalies));
+        for entry in &entries {
+            entry.check(&mut anomalies);
+        }
         let hits: usize = entries.iter().map(|entry| entry.hits.len()).sum();
         let tested = if hits == 0 { Err("no read has hit") } else { Ok("; none was outdated") };
         let facts = format!("{reads} reads, {hits} of them hits");

@@ -113,7 +113,9 @@ impl NodeProcess {
             }
         };
         let mut command = piped(executable);
-        inherited.into_iter().for_each(|descriptor| inheritance::pass_on(&mut command, descriptor));
+        for descriptor in inherited {
+            inheritance::pass_on(&mut command, descriptor);
+        }
         let config = dir.join("config.json");
         if let Some(SupervisedProgram { command: line, .. }) = program {
             command.args(Subprocess::Supervisor(config).arguments());

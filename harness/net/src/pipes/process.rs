@@ -74,9 +74,9 @@ impl Process {
             return false;
         }
         if is_early {
-            self.held.extend(line)
+            self.held.extend(line);
         } else {
-            self.waiting.extend(line)
+            self.waiting.extend(line);
         }
         true
     }

@@ -83,7 +83,7 @@ pub fn read(
         .collect();
     let aliased = |workload: maelstrom::Workload| {
         let own = requests.iter().find(|own| own.name == workload.name)?;
-        Some(WorkloadRequests { name: workload.alias, ..*own }).filter(|_| workload.alias != workload.name)
+        (workload.alias != workload.name).then_some(WorkloadRequests { name: workload.alias, ..*own })
     };
     let requests =
         [requests.clone(), maelstrom::WORKLOADS.into_iter().filter_map(aliased).collect()].concat();

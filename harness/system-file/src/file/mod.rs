@@ -126,12 +126,7 @@ fn parse_variant(
         custom_workloads: custom,
         value_size,
         explored_settings: file.read("explore", read_explore)?.unwrap_or_default(),
-        durable: match file.read("durable", durable)? {
-            Some(durable) => durable,
-            // By Maelstrom's rules, no node crashes.
-            None if client.maelstrom().is_some() => Durable::No,
-            None => Durable::Yes,
-        },
+        durable: file.read("durable", durable)?.unwrap_or_else(|| usual_durability(&client)),
         locks_end_with_node: file.need("locks-end-with-node")?.flag()?,
         isolation: file.read("isolation", Field::text)?,
         settle: settle.unwrap_or_default(),
@@ -236,6 +231,11 @@ fn read_cluster(field: &Field) -> Result<(Vec<CommandTemplate>, Option<Duration>
         table.read("timeout", Field::duration)?,
     );
     table.end().map(|()| cluster)
+}
+
+/// By Maelstrom's rules, no node crashes.
+fn usual_durability(client: &ClientProtocol) -> Durable {
+    if client.maelstrom().is_some() { Durable::No } else { Durable::Yes }
 }
 
 /// The contents of `[client]`.

@@ -47,8 +47,8 @@ pub(crate) fn run(arguments: &CompareArguments) -> Result<Exit, CommandError> {
     let mut driver = Driver::start(arguments.environment(), plans, &arguments.out)?;
     driver.shared.out =
         Comparison::create_folder(&arguments.out).map_err(|error| CommandError::harness(&error))?;
-    let mut searcher = driver.clone();
-    searcher.shared.use_known = true;
+    let mut search_driver = driver.clone();
+    search_driver.shared.use_known = true;
     driver.shared.full_length = true;
     // A trace costs some systems more than others. In virtual time, it changes no figure.
     driver.shared.no_trace = !arguments.sim;
@@ -84,7 +84,7 @@ pub(crate) fn run(arguments: &CompareArguments) -> Result<Exit, CommandError> {
         errln!("interrupted after {} of {} runs", comparison.runs.len(), comparison.planned);
     }
     if exit == Exit::Valid {
-        comparison.searches = searches.run(&searcher, |column| comparison.subject(column));
+        comparison.searches = searches.run(&search_driver, |column| comparison.subject(column));
     }
     let exit = exit.max(Status::from(comparison.valid()).into());
     let shown = if comparison.runs.is_empty() { Ok(()) } else { show(&comparison, arguments, &driver) };

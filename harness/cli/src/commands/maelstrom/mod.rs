@@ -107,6 +107,6 @@ fn executable(bin: &Path) -> Result<String, String> {
 /// The words after `--` as the value of the setting `arguments`. Their secrets become placeholders.
 fn program_arguments(given: &[String]) -> Option<String> {
     // In the command of a node, a single brace would begin a placeholder.
-    let words = given.iter().map(|word| quoted(&word.replace('{', "{{").replace('}', "}}")).to_string());
+    let words = given.iter().map(|word| quoted(&word.replace('{', "{{").replace('}', "}}")));
     (!given.is_empty()).then(|| secrets::conceal_setting("arguments", &words.collect::<Vec<_>>().join(" ")))
 }

@@ -55,12 +55,7 @@ pub(super) fn run(
     let folder = RunFolder::create_fresh(&settings.out, &plan.system.name)?;
     rashomon_user_text::secrets::keep_path(&settings.out.join(&plan.system.name));
     let _log = settings.host.is_real().then(|| start_log(&folder)).transpose()?;
-    let links = match plan.system.kind.program().filter(|_| settings.host.is_real()) {
-        Some(program) => Links::of_run(program, folder.path(), &settings.executable).map_err(|error| {
-            RunError::Refused { reason: error.to_string(), folder: folder.path().to_owned() }
-        })?,
-        None => Links::default(),
-    };
+    let links = links(plan, &folder, settings)?;
     let custom = plan.system.kind.program().and_then(|program| {
         CustomTest::new(program, &plan.workload, folder.path(), &links.paths, &settings.executable)
     });
@@ -149,15 +144,28 @@ pub(super) fn run(
         });
     let outcome = outcome.inspect_err(|error| tracing::error!("{error}"))?;
     if outcome.verdict.valid == Validity::Valid && !settings.keep_data {
-        let nodes = plan.node_ids().into_iter().map(|node| outcome.folder.node(node));
-        let folders = nodes.chain(outcome.folder.crash_folders());
-        let data = folders.flat_map(|folder| ["data", "wal"].map(|name| folder.join(name)));
-        let shared = rashomon_system_file::Program::shared_folder(outcome.folder.path());
-        for path in data.chain([shared]).filter(|path| path.exists()) {
-            std::fs::remove_dir_all(&path).or_log(path.display());
-        }
+        remove_data(plan, &outcome.folder);
     }
     Ok(outcome)
+}
+
+fn links(plan: &Plan, run: &RunFolder, settings: &Settings) -> Result<Links, RunError> {
+    let Some(program) = plan.system.kind.program().filter(|_| settings.host.is_real()) else {
+        return Ok(Links::default());
+    };
+    Links::of_run(program, run.path(), &settings.executable)
+        .map_err(|error| RunError::Refused { reason: error.to_string(), folder: run.path().to_owned() })
+}
+
+/// Removes the data of all nodes, which only a failure needs.
+fn remove_data(plan: &Plan, run: &RunFolder) {
+    let nodes = plan.node_ids().into_iter().map(|node| run.node(node));
+    let folders = nodes.chain(run.crash_folders());
+    let data = folders.flat_map(|folder| ["data", "wal"].map(|name| folder.join(name)));
+    let shared = rashomon_system_file::Program::shared_folder(run.path());
+    for path in data.chain([shared]).filter(|path| path.exists()) {
+        std::fs::remove_dir_all(&path).or_log(path.display());
+    }
 }
 
 /// Logs to the run's folder until the guard is dropped.

@@ -131,10 +131,13 @@ fn the_next_fault_waits_briefly_for_three_jobs() {
 #[test]
 fn verify_runs_after_each_trial_but_not_before_the_first() {
     let plan = || program("set", &format!("{TIMEOUTS}\ntests.verify = 'true'"), KILLS);
-    let mut before_fault = new_run(plan(), server(MS));
-    before_fault.recovery.start(Time::ZERO);
-    for (mut run, count) in [(before_fault, "0 times"), (after_fault(new_run(plan(), server(MS))), "1 time")]
-    {
+    for (has_fault, count) in [(false, "0 times"), (true, "1 time")] {
+        let mut run = new_run(plan(), server(MS));
+        if has_fault {
+            run = after_fault(run);
+        } else {
+            run.recovery.start(Time::ZERO);
+        }
         run.faults.stop();
         assert!(run.check_trial().is_ok());
         let summary = run.tests.as_ref().unwrap().verify_results().summary();
