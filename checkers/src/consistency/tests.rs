@@ -40,7 +40,7 @@ fn a_set_lacks_only_what_was_acknowledged_before_the_read() {
     check("set", "ok add 1; ok add 2; end; ok read [1,1]; ok read []", [&[], &[], &[2], &[1]]);
     // A replica that only lags has lost nothing.
     check("set", "ok add 1; end; ok read []; ok read [1]", [&[], &[], &[0], &[0]]);
-    check("or-set", "ok add 1; ok read []; info remove 1; end; ok read []", [&[1], &[1], &[0], &[0]]);
+    check("or-set", "ok add 1; ok read []; info remove 1; end; ok read []", [&[1], &[1], &[], &[0]]);
 }
 
 #[test]
