@@ -77,8 +77,8 @@ impl<'h> Entry<'h> {
         Ok(())
     }
 
-    /// The operation with which a write has ended: itself, or the first read of its value. A read does not show
-    /// which of several writes it has seen.
+    /// The operation with which a write has ended: itself, or the first read of its value. A read does not
+    /// show which of several writes it has seen.
     fn end_of(&self, write: Pair<'h>, value: &str) -> Option<Pair<'h>> {
         let read = self.first_hits.get(value).filter(|_| self.writes[value].len() == 1);
         let own = Some(write).filter(|write| write.outcome() == Kind::Ok);

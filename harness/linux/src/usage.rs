@@ -55,8 +55,8 @@ pub fn available_memory() -> Option<u64> {
     Some(Meminfo::from_file("/proc/meminfo").ok()?.mem_available?.min(of_container.unwrap_or(u64::MAX)))
 }
 
-/// The most memory that a group of processes is known to have used, in bytes: the peak of one of them, or what
-/// all have now. A page that they share counts once.
+/// The most memory that a group of processes is known to have used, in bytes: the peak of one of them, or
+/// what all have now. A page that they share counts once.
 pub fn memory_of_group(pids: &[i32]) -> Option<u64> {
     let share = |pid: &i32| {
         let rollup = SmapsRollup::from_file(format!("/proc/{pid}/smaps_rollup")).ok()?;

@@ -1,7 +1,8 @@
 //! The network of a live run: its addresses and names, and the fabrics that carry its messages.
 //!
 //! A *fabric* is the network backend: a relay on the loopback interface, a TUN device for each node, or the
-//! pipes of programs for Maelstrom. All forward messages through one [`Switch`](rashomon_core::switch::Switch).
+//! pipes of programs for Maelstrom. All forward messages through one
+//! [`Switch`](rashomon_core::switch::Switch).
 //!
 //! # Invariants
 //!

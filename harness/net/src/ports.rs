@@ -9,14 +9,15 @@ use rashomon_process::poller::Poller;
 
 /// The sockets or devices through which messages reach the harness and leave it.
 pub(crate) trait Ports: Debug + Send + 'static {
-    /// Whether the messages are Maelstrom's lines of JSON. They have no checksum, so a damaged one is dropped.
+    /// Whether the messages are Maelstrom's lines of JSON. They have no checksum, so a damaged one is
+    /// dropped.
     const HAS_LINES: bool = false;
 
     /// Adds each port to a poller, with its number as the token.
     fn register(&self, poller: &Poller) -> io::Result<()>;
 
-    /// Receives the next message that waits at a port. The buffer has room for any packet. New ports are added
-    /// to `poller`.
+    /// Receives the next message that waits at a port. The buffer has room for any packet. New ports are
+    /// added to `poller`.
     fn receive(&mut self, port: usize, buffer: &mut Vec<u8>, poller: &Poller) -> io::Result<Received>;
 
     /// Passes a message to the receiver of its link.

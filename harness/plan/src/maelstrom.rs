@@ -52,8 +52,8 @@ impl System {
         self.declared.speaks_maelstrom
     }
 
-    /// A program for Maelstrom can get the requests of each of Maelstrom's workloads, also of one that its file
-    /// does not list. Returns the system that serves the workload of a plan, and lets it settle.
+    /// A program for Maelstrom can get the requests of each of Maelstrom's workloads, also of one that its
+    /// file does not list. Returns the system that serves the workload of a plan, and lets it settle.
     pub(crate) fn serving(self: Arc<System>, asked: Option<&str>) -> Arc<System> {
         let workload = workload(asked.unwrap_or(&self.workloads[0])).filter(|_| self.speaks_maelstrom());
         let Some(Workload { name, settles, .. }) = workload else { return self };

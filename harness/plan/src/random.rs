@@ -28,7 +28,8 @@ pub struct Random {
     pub late: Option<Duration>,
     /// Whether `power-off` comes without the `slow-disk` that usually precedes it.
     pub no_slow_disk: bool,
-    /// Whether a search also tries `pause` at message points. This follows from the system, and is not stored.
+    /// Whether a search also tries `pause` at message points. This follows from the system, and is not
+    /// stored.
     pub pauses_at_messages: bool,
     /// What earlier runs have observed.
     pub learned: Learned,

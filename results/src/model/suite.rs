@@ -465,8 +465,8 @@ impl Suite {
         unreachable!("the loop ends by returning")
     }
 
-    /// Writes the table of a search of several systems as CSV, under the name of the suite's own `file`. Returns
-    /// its path, or `None` if the suite has no such table.
+    /// Writes the table of a search of several systems as CSV, under the name of the suite's own `file`.
+    /// Returns its path, or `None` if the suite has no such table.
     pub fn write_grades_beside(&self, file: &Path) -> Result<Option<PathBuf>, StoreError> {
         if !grades::are_shown(self) {
             return Ok(None);

@@ -250,7 +250,8 @@ fn problem(kind: &str, message: &str, text: &str) -> Problem {
     Problem { kind: kind.to_owned(), message: message.to_owned(), text: text.to_owned() }
 }
 
-/// The XML for a comparison: a case for each search, relative limit and run, and one that only carries the answer.
+/// The XML for a comparison: a case for each search, relative limit and run, and one that only carries the
+/// answer.
 pub fn render_comparison(comparison: &Comparison, duration: Duration) -> String {
     let answer = comparison.answer().join("\n");
     let mut figures = case("figures", Outcome::Success);

@@ -75,7 +75,8 @@ pub(super) struct Replaced {
 }
 
 impl Versions {
-    /// For a `cas`, the version of the expected value, or else a spent one. For a `delete`, the latest version.
+    /// For a `cas`, the version of the expected value, or else a spent one. For a `delete`, the latest
+    /// version.
     pub(super) fn replaced_by(&self, request: &Body) -> Option<Replaced> {
         let (versions, from) = (self.0.get(&field(request, "key"))?, field(request, "from"));
         let known = |(_, version): &(String, Value)| Replaced { version: version.clone(), is_spent: false };

@@ -42,7 +42,8 @@ impl FrameTrap {
     }
 
     /// Decides where a message from this `incarnation` of its sender goes; `None` if the trap holds it. The
-    /// world is notified while the trap is locked, so that no notice is sent after its breakpoint was removed.
+    /// world is notified while the trap is locked, so that no notice is sent after its breakpoint was
+    /// removed.
     pub(super) fn route(
         &mut self,
         link: Link,

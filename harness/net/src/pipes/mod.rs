@@ -1,8 +1,8 @@
 //! The network of programs for Maelstrom, which send and receive JSON lines on their standard streams.
 //!
-//! The harness has the other ends of those pipes. The thread of the fabric reads each message from its sender,
-//! asks the switch about it, and writes it to its receiver. So every fault of links works without privileges,
-//! also for the messages of clients. No fault affects `init`, `topology` and the services.
+//! The harness has the other ends of those pipes. The thread of the fabric reads each message from its
+//! sender, asks the switch about it, and writes it to its receiver. So every fault of links works without
+//! privileges, also for the messages of clients. No fault affects `init`, `topology` and the services.
 //!
 //! | file | what it does |
 //! |---|---|

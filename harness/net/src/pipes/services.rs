@@ -4,7 +4,8 @@
 //! |---|---|
 //! | `lin-kv` | every request sees the latest state |
 //! | `seq-kv` | a request that changes nothing may see an earlier state, but no client ever goes back |
-//! | `lww-kv` | two replicas that exchange their writes now and then; of two writes of a key, the later one wins |
+//! | `lww-kv` | two replicas that exchange their writes now and then; of two writes of a key, the later one
+//! wins |
 //! | `lin-tso` | `{"type":"ts"}` returns 0, 1, 2, ... |
 
 use std::collections::{BTreeMap, BTreeSet};

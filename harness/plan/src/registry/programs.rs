@@ -1,4 +1,5 @@
-//! The names of external programs: paths of system files, Compose files and executables, and the bundled files.
+//! The names of external programs: paths of system files, Compose files and executables, and the bundled
+//! files.
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};

@@ -117,7 +117,8 @@ pub(super) fn nemesis(
         Pacing::Adaptive(_) => {}
     }
     let usual_late = system.longest_timeout(options).map(|timeout| (timeout * 3).max(LEAST_LATE));
-    // A program for Maelstrom has no connections, and may get no crash. No other fault could use its messages.
+    // A program for Maelstrom has no connections, and may get no crash. No other fault could use its
+    // messages.
     let pauses_at_messages = system.speaks_maelstrom();
     Ok(Nemesis::Random(Random { late: random.late.or(usual_late), pauses_at_messages, ..random }))
 }

@@ -223,7 +223,8 @@ fn is_complete(verdict: &RunVerdict) -> bool {
     had_fault && !verdict.ended.is_aborted()
 }
 
-/// Whether all that went wrong in a run is damage beyond the promises of its system, or is part of its design.
+/// Whether all that went wrong in a run is damage beyond the promises of its system, or is part of its
+/// design.
 fn is_tolerated(verdict: &RunVerdict) -> bool {
     if verdict.info.flaw.is_some() && verdict.status == Status::Known {
         return true;

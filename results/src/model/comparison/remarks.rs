@@ -92,8 +92,8 @@ impl Comparison {
         Vec::from_iter((!differences.is_empty()).then(sentence))
     }
 
-    /// Names the clusters if their largest roles differ in size. Three workers are three workers, whatever else
-    /// a system needs.
+    /// Names the clusters if their largest roles differ in size. Three workers are three workers, whatever
+    /// else a system needs.
     fn different_sizes(&self) -> Option<String> {
         let columns = self.columns();
         let sizes = self.by_result(&columns, |runs| show_size(&runs[0].condition.size));

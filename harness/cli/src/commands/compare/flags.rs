@@ -68,8 +68,8 @@ pub(crate) struct CompareArguments {
     /// and the first one always ends.
     #[arg(long, value_name = "TIME", value_parser = rashomon_plan::parse_time)]
     pub(crate) budget: Option<Duration>,
-    /// Search each column for bugs for this long, after the measurements and their --budget; 0s turns that off
-    /// [default: 200 seeds with --sim, or else 1m].
+    /// Search each column for bugs for this long, after the measurements and their --budget; 0s turns that
+    /// off [default: 200 seeds with --sim, or else 1m].
     #[arg(long, value_name = "TIME", value_parser = rashomon_plan::parse_time)]
     pub(crate) search: Option<Duration>,
     /// The folder in which the comparison gets its folder.
