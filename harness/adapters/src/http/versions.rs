@@ -1,7 +1,7 @@
 //! A compare-and-set by the version that an earlier reply has given, such as an `ETag`.
 //!
 //! The workload says which *value* a `cas` expects. Values are unique, so a reply that has a value and its
-//! version tells the clients which version to send for that value.
+//! version determines which version the clients send for that value.
 
 use std::collections::{BTreeMap, VecDeque};
 

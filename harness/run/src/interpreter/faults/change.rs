@@ -158,7 +158,7 @@ impl Faults {
         impact.took_effect |=
             disruption.kind().is_crash() && plan.test_command(TestCommand::Verify).is_some();
         impact.took_effect |= self.failed_requests.cause == Some(id);
-        // A failover is an effect, even if nobody has called the old leader.
+        // A failover is an effect, even if the old leader has had no request.
         impact.took_effect |=
             self.stopped_leaders.remove(&id).is_some_and(|before| before < self.leader_changes());
         // A loss of 0% does all that an experiment asks of it.
