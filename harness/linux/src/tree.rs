@@ -82,6 +82,13 @@ pub fn parent(pid: i32) -> Option<i32> {
     Entry::read(pid).map(|entry| entry.parent)
 }
 
+/// The process group of this process, or 0 if its leader is outside of this PID namespace.
+#[expect(unsafe_code, reason = "the wrapper of rustix does not allow the result 0")]
+pub fn own_group() -> i32 {
+    // SAFETY: The call has no arguments, and cannot fail.
+    unsafe { libc::getpgrp() }
+}
+
 /// The ids of all processes, in no particular order.
 pub fn processes() -> io::Result<impl Iterator<Item = i32>> {
     Ok(std::fs::read_dir("/proc")?.flatten().filter_map(|entry| entry.file_name().to_str()?.parse().ok()))

@@ -22,6 +22,7 @@ mod preempt;
 use std::convert::Infallible;
 use std::io::{self, BufRead};
 use std::os::fd::{AsFd, OwnedFd};
+use std::os::unix::process::CommandExt;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -88,12 +89,13 @@ fn supervise(
     set_child_subreaper(Some(getpid())).map_err(|error| doing("becoming a child subreaper")(error.into()))?;
     let traps = Traps { syncs: !disks.is_empty(), clocks: false };
     let filter = Filter::new(traps, FuseDisks { roots: disks, has_layers: false });
+    // A tool may be in the harness's process group, where it can ask for a password at the terminal. The
+    // supervisor leaves that group first, since it must survive a signal to the group that the tool ignores.
+    program.process_group(tree::own_group());
+    setpgid(None, None).map_err(|error| doing("leaving the process group")(error.into()))?;
     // The filter's events are ignored. If the filter breaks, the command notices that because its syncs fail.
     let child = filter.spawn(&mut program, Seed(0), drop);
     let child = Pid::from_child(&started(child, &program));
-    // A tool may be in the harness's process group, where it can ask for a password at the terminal. The
-    // supervisor leaves that group, since it must survive a signal to the group that the tool ignores.
-    setpgid(None, None).map_err(|error| doing("leaving the process group")(error.into()))?;
     // In its own PID namespace, the supervisor cannot see the harness, and need not watch it. The kernel
     // kills the supervisor when the harness ends, and with it all processes in the namespace.
     if let Some(harness) = harness {
