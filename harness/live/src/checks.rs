@@ -9,7 +9,7 @@ use rashomon_backends::{Backends, Node};
 use rashomon_core::{NodeId, Reason};
 use rashomon_process::clock::Clock;
 use rashomon_process::control::Report;
-use rashomon_process::job::Job;
+use rashomon_process::job::{Job, pause};
 use rashomon_process::logging::OrLog;
 use rashomon_process::notice::{Notice, Notices, OutputLine};
 use rashomon_process::sockets::open_ports;
@@ -92,10 +92,10 @@ impl Checks {
                 let started = clock.now();
                 let result = check(cancelled);
                 // Run expensive checks less often, to leave CPU time for the nodes.
-                let pause = (clock.now().since(started) * 4).clamp(CHECK_INTERVAL * 2, CHECK_INTERVAL * 8);
+                let rest = (clock.now().since(started) * 4).clamp(CHECK_INTERVAL * 2, CHECK_INTERVAL * 8);
                 if !cancelled.load(Ordering::Relaxed) {
                     let _ = notices.blocking_send(Notice::Health(id, started, result));
-                    std::thread::park_timeout(pause);
+                    pause(rest, cancelled);
                 }
                 Ok(())
             });
@@ -137,7 +137,7 @@ fn await_success(check: &Check, cancelled: &AtomicBool) -> Result<(), String> {
         }
         earlier = Some(missing);
         // A program that starts quickly is checked more often.
-        std::thread::park_timeout((start.elapsed() / 4).clamp(CHECK_INTERVAL / 10, CHECK_INTERVAL));
+        pause((start.elapsed() / 4).clamp(CHECK_INTERVAL / 10, CHECK_INTERVAL), cancelled);
     }
     Ok(())
 }
@@ -153,7 +153,7 @@ fn report_changes(check: &Check, cancelled: &AtomicBool, report: impl Fn(bool)) 
             report(passes);
         }
         // Run expensive checks less often, to leave CPU time for the nodes.
-        std::thread::park_timeout((start.elapsed() * 4).clamp(CHECK_INTERVAL, CHECK_INTERVAL * 8));
+        pause((start.elapsed() * 4).clamp(CHECK_INTERVAL, CHECK_INTERVAL * 8), cancelled);
     }
 }
 
@@ -252,8 +252,6 @@ mod tests {
         Box::new(move |cancelled| {
             let mut results = results.borrow_mut();
             cancelled.store(results.len() == 1, Ordering::Relaxed);
-            // Skips the pause before the next check.
-            std::thread::current().unpark();
             results.next().unwrap().map_err(Reason::from)
         })
     }

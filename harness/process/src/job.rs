@@ -8,6 +8,7 @@ use std::path::Path;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread::{Builder, JoinHandle};
+use std::time::{Duration, Instant};
 
 use crate::clock::Clock;
 use crate::logging::OrLog;
@@ -77,6 +78,15 @@ impl<T> Drop for Job<T> {
     }
 }
 
+/// Waits in the thread of a job, until `time` has passed or the job is cancelled.
+pub fn pause(time: Duration, cancelled: &AtomicBool) {
+    let start = Instant::now();
+    // Others wake this thread too. For example, each thread of a scope does so when it ends.
+    while start.elapsed() < time && !cancelled.load(Ordering::Relaxed) {
+        std::thread::park_timeout(time.saturating_sub(start.elapsed()));
+    }
+}
+
 /// Appends the result of a command to a log. A full disk must not stop the run.
 pub fn log_result(path: &Path, clock: Clock, what: &str, result: &JobResult) {
     let (Ok(text) | Err(text)) = result;
@@ -86,4 +96,18 @@ pub fn log_result(path: &Path, clock: Clock, what: &str, result: &JobResult) {
     }
     let entry = format!("{SUPERVISOR_PREFIX}{what}\n{text:.65000}").trim_end().to_owned() + "\n";
     LogFile::append(path, Some(clock)).map(|mut file| file.write(entry.as_bytes())).or_log(path.display());
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_a_cancellation_ends_a_pause_early() {
+        let (time, start) = (Duration::from_millis(50), Instant::now());
+        std::thread::current().unpark();
+        pause(time, &AtomicBool::new(false));
+        assert!(start.elapsed() >= time);
+        pause(Duration::MAX, &AtomicBool::new(true));
+    }
 }

@@ -12,7 +12,7 @@ use rashomon_backends::{Backends, Node, Nodes};
 use rashomon_core::{Disruption, FaultId, FaultRecord, NodeId};
 use rashomon_net::Network;
 use rashomon_net::presence::Attempts;
-use rashomon_process::job::Job;
+use rashomon_process::job::{Job, pause};
 
 use crate::checks::check;
 
@@ -73,7 +73,7 @@ impl Witnesses {
             witness.checks.push(Job::start(&node.machine, move |cancelled| {
                 while !cancelled.load(Ordering::Relaxed) {
                     failed.fetch_add(check(cancelled).is_err().into(), Ordering::Relaxed);
-                    std::thread::park_timeout(CHECK_INTERVAL);
+                    pause(CHECK_INTERVAL, cancelled);
                 }
                 Ok(())
             }));

@@ -8,6 +8,7 @@ use std::sync::OnceLock;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
+use rashomon_process::job::pause;
 use rashomon_process::subprocess::Subprocess;
 use serde_json::{Value, json};
 
@@ -152,6 +153,6 @@ fn connect(
         if has_failed || begun.elapsed() > START_TIMEOUT || cancelled.load(Ordering::Relaxed) {
             return Err(format!("the agent's container does not start in the pod {}: {state}", pod.name()));
         }
-        std::thread::park_timeout(Duration::from_millis(50));
+        pause(Duration::from_millis(50), cancelled);
     }
 }

@@ -16,6 +16,7 @@ use std::time::Duration;
 use rashomon_core::{TestFailure, excerpt};
 use rashomon_linux::privileges::drop_capabilities;
 use rashomon_linux::{namespace, tree};
+use rashomon_process::job::pause;
 use rashomon_process::logging::OrLog;
 use rashomon_process::stalls::Stopwatch;
 use rashomon_process::subprocess::Subprocess;
@@ -154,7 +155,7 @@ impl Task {
             }
             result.as_ref().or_log("retrying a command");
             earlier = result.err();
-            std::thread::park_timeout(RETRY);
+            pause(RETRY, cancelled);
         }
     }
 

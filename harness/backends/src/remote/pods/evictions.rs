@@ -4,7 +4,7 @@ use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
 
 use rashomon_core::{Counter, FaultId, NodeId};
-use rashomon_process::job::Job;
+use rashomon_process::job::{Job, pause};
 use rashomon_process::machine::Machine;
 use rashomon_remote::pods::{self, Pod};
 
@@ -23,7 +23,7 @@ impl PodNode {
         let begun = Instant::now();
         let request = Job::start(machine, move |cancelled| {
             while let Err(reason) = pods::evict(&pod, false) {
-                std::thread::park_timeout(Duration::from_secs(2));
+                pause(Duration::from_secs(2), cancelled);
                 if begun.elapsed() > EVICTION_TIME || cancelled.load(Ordering::Relaxed) {
                     return Err(reason);
                 }
