@@ -1,9 +1,10 @@
 //! Deleted registers, and caches.
 
 use proptest::prelude::*;
+use rashomon_checkers::generate::{HistoryConfig, HistoryKind, Violation};
 use rashomon_checkers::{Budget, by_name};
 use rashomon_core::history::Pair;
-use rashomon_core::{History, Kind, Validity, Value, Verdict};
+use rashomon_core::{History, Kind, Op, Seed, Validity, Value, Verdict};
 use serde_json::json;
 
 use crate::histories::{cases, choices, done, op, random_results};
@@ -53,6 +54,26 @@ fn a_register_is_empty_only_after_a_delete() {
     ] {
         assert_eq!(anomaly("linearizable-register", steps), expected, "{steps}");
     }
+}
+
+#[test]
+fn a_stale_value_needs_no_search_among_pending_deletes() {
+    let config = HistoryConfig { operations: 5_000, clients: 10, open_per_mille: 50, seed: Seed(7) };
+    let events: Vec<Op> = HistoryKind::Register.generate(config, Some(Violation::StaleRead)).collect();
+    let checker = by_name("linearizable-register").unwrap();
+    // Each value is deleted in one of the histories. The other two still have the violation.
+    let verdicts = [0, 1, 2].map(|remainder| {
+        let with_deletes = |op: &Op| match op.value.as_u64() {
+            Some(value) if value % 3 == remainder => {
+                Op { f: op.f.replace("write", "delete"), value: Value::Null, ..op.clone() }
+            }
+            _ => op.clone(),
+        };
+        checker.check(&History::new(events.iter().map(with_deletes).collect()).unwrap(), &Budget::unlimited())
+    });
+    let needs_no_search =
+        |verdict: &&Verdict| verdict.valid == Validity::Invalid && verdict.stats["configurations"] == 0;
+    assert_eq!(verdicts.iter().filter(needs_no_search).count(), 2, "{verdicts:?}");
 }
 
 #[test]

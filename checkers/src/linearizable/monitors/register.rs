@@ -22,6 +22,10 @@
 //! operations, at a point between its call and return where the register has another value. If there is no
 //! such point, the key is left to the search.
 //!
+//! A delete writes the initial value again, so a read of that value no longer identifies its writer. Such a
+//! key needs the search. But the monitor still finds the conflicts among the other values, for which the
+//! search might try every subset of the pending deletes.
+//!
 //! A conflict between clusters needs only a few operations of each. Each pending operation among them also
 //! needs a definite operation that requires its value.
 
@@ -52,6 +56,8 @@ const UNUSED: Version =
 /// The values of a register with their operations.
 struct Versions<'v> {
     history: &'v KeyHistory,
+    /// The operations of the history, whose effects may be weaker than there.
+    operations: &'v [Operation],
     /// The values, indexed by their state numbers.
     list: Vec<Version>,
     /// For each read, the next read of the same version.
@@ -83,29 +89,52 @@ impl Cluster {
 
 /// Checks one key of a register. An error says why the key needs the general search instead.
 pub(super) fn check(history: &KeyHistory) -> Result<Decision, &'static str> {
-    let mut versions = Versions::new(history)?;
-    let order =
-        versions.include_pending().and_then(|()| versions.link_reads()).and_then(|()| versions.order());
-    let order = match order {
-        Ok(order) => place_failed_cas(history, order)?,
-        conflict => conflict,
+    if history.operations.iter().any(|operation| operation.effect.resulting_state() == Some(history.initial))
+    {
+        let (operations, states) = with_distinct_deletes(history);
+        let conflict = Versions::new(history, &operations, states)?.decide().err();
+        return conflict.map(Err).ok_or("the initial value was written again");
+    }
+    match Versions::new(history, &history.operations, history.object.state_count())?.decide() {
+        Ok(order) => place_failed_cas(history, order),
+        conflict => Ok(conflict),
+    }
+}
+
+/// Weakens the operations, so that none requires the initial value, and each delete writes a value of its
+/// own. Every order of the history is an order of these too. Also returns the number of their states.
+fn with_distinct_deletes(history: &KeyHistory) -> (Vec<Operation>, usize) {
+    let mut states = history.object.state_count();
+    let mut written = |state: u32| {
+        if state != history.initial {
+            return state;
+        }
+        states += 1;
+        states as u32 - 1
     };
-    // A pending operation contributes to a conflict only together with a definite one that requires it.
-    let definite = |op: &usize| versions.required_by.get(&(*op as u32)).copied().unwrap_or(NO_OP);
-    Ok(order.map_err(|Conflict { ops, .. }| {
-        Conflict::between(ops.iter().flat_map(|op| [*op as u32, definite(op)]))
-    }))
+    let weaken = |operation: &Operation| {
+        let effect = match operation.effect {
+            Effect::Read(state) if state == history.initial => Effect::ReadOnly,
+            Effect::Cas(from, to) if from != history.initial => Effect::Cas(from, written(to)),
+            Effect::Write(to) | Effect::Cas(_, to) => Effect::Write(written(to)),
+            other => other,
+        };
+        Operation { effect, ..*operation }
+    };
+    let operations = history.operations.iter().map(weaken).collect();
+    (operations, states)
 }
 
 impl<'v> Versions<'v> {
-    fn new(history: &'v KeyHistory) -> Result<Versions<'v>, &'static str> {
-        let mut list = vec![UNUSED; history.object.state_count()];
-        for (operation, op) in history.operations.iter().zip(0..) {
+    fn new(
+        history: &'v KeyHistory,
+        operations: &'v [Operation],
+        states: usize,
+    ) -> Result<Versions<'v>, &'static str> {
+        let mut list = vec![UNUSED; states];
+        for (operation, op) in operations.iter().zip(0..) {
             match operation.effect {
                 Effect::Write(state) | Effect::Cas(_, state) => {
-                    if state == history.initial {
-                        return Err("the initial value was written again");
-                    }
                     let writer = &mut list[state as usize].writer;
                     if *writer != NO_OP {
                         return Err("a value was written twice");
@@ -118,8 +147,18 @@ impl<'v> Versions<'v> {
                 }
             }
         }
-        let next_read = vec![NO_OP; history.operations.len()];
-        Ok(Versions { history, list, next_read, required_by: FxHashMap::default() })
+        let next_read = vec![NO_OP; operations.len()];
+        Ok(Versions { history, operations, list, next_read, required_by: FxHashMap::default() })
+    }
+
+    /// Orders all operations but the failed cas.
+    fn decide(mut self) -> Decision {
+        let order = self.include_pending().and_then(|()| self.link_reads()).and_then(|()| self.order());
+        // A pending operation contributes to a conflict only together with a definite one that requires it.
+        let definite = |op: &usize| self.required_by.get(&(*op as u32)).copied().unwrap_or(NO_OP);
+        order.map_err(|Conflict { ops, .. }| {
+            Conflict::between(ops.iter().flat_map(|op| [*op as u32, definite(op)]))
+        })
     }
 
     fn version(&self, state: u32) -> &Version {
@@ -129,11 +168,11 @@ impl<'v> Versions<'v> {
     /// The value that replaced this one by cas, if one did.
     fn successor(&self, state: u32) -> Option<u32> {
         let cas = self.version(state).replaced_by;
-        (cas != NO_OP).then(|| self.history.operations[cas as usize].effect.resulting_state()).flatten()
+        (cas != NO_OP).then(|| self.operations[cas as usize].effect.resulting_state()).flatten()
     }
 
     fn is_pending(&self, op: u32) -> bool {
-        self.history.operations[op as usize].ret == NEVER
+        self.operations[op as usize].ret == NEVER
     }
 
     fn takes_effect(&self, op: u32) -> bool {
@@ -142,7 +181,7 @@ impl<'v> Versions<'v> {
 
     /// Finds the pending operations that take effect. A value that no operation wrote is a conflict.
     fn include_pending(&mut self) -> Result<(), Conflict> {
-        for (operation, op) in self.history.operations.iter().zip(0..) {
+        for (operation, op) in self.operations.iter().zip(0..) {
             if operation.ret == NEVER {
                 continue;
             }
@@ -155,7 +194,7 @@ impl<'v> Versions<'v> {
                     }
                 } else if self.is_pending(writer) && !self.required_by.contains_key(&writer) {
                     self.required_by.insert(writer, op);
-                    required = self.history.operations[writer as usize].effect.required_state();
+                    required = self.operations[writer as usize].effect.required_state();
                 }
             }
         }
@@ -164,8 +203,8 @@ impl<'v> Versions<'v> {
 
     /// Links reads and cas to their versions. Two cas that replaced the same version are a conflict.
     fn link_reads(&mut self) -> Result<(), Conflict> {
-        for op in (0..self.history.operations.len() as u32).rev() {
-            let operation = self.history.operations[op as usize];
+        for op in (0..self.operations.len() as u32).rev() {
+            let operation = self.operations[op as usize];
             if !self.takes_effect(op) {
                 continue;
             }
@@ -192,7 +231,7 @@ impl<'v> Versions<'v> {
     /// Orders the clusters by the start of their zones. If that order contradicts real time, so does any
     /// other.
     fn order(&self) -> Result<Vec<u32>, Conflict> {
-        let operations = &self.history.operations;
+        let operations = self.operations;
         let writes = operations.iter().zip(0..).filter_map(|(operation, op)| match operation.effect {
             Effect::Write(state) if self.takes_effect(op) => Some(state),
             _ => None,
@@ -240,7 +279,7 @@ impl<'v> Versions<'v> {
 
     /// The value with which the cluster of an operation begins.
     fn root(&self, op: u32) -> u32 {
-        let effect = |op: u32| self.history.operations.get(op as usize).map(|operation| operation.effect);
+        let effect = |op: u32| self.operations.get(op as usize).map(|operation| operation.effect);
         let own = effect(op).and_then(|effect| effect.resulting_state().or(effect.required_state()));
         let replaced = |state: &u32| effect(self.version(*state).writer)?.required_state();
         std::iter::successors(own, replaced).last().expect("an operation of a cluster has a value")
@@ -258,7 +297,7 @@ impl<'v> Versions<'v> {
 
     /// The operations that show that each of two clusters must precede the other.
     fn evidence(&self, one: &Cluster, two: &Cluster) -> Vec<u32> {
-        let operations = &self.history.operations;
+        let operations = self.operations;
         let mut ops = Vec::new();
         for (before, after) in [(one, two), (two, one)] {
             // That the initial value comes first needs no proof.

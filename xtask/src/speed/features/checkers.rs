@@ -66,7 +66,16 @@ pub(super) fn features(catalogue: &Catalogue, size: Size) -> Vec<Feature> {
             Feature::skipped(format!("check {name}"), "no reference system or generator makes its history")
         }
     };
-    catalogue.simulated_workloads().map(of_run).chain(generated).chain(others.map(of_other)).collect()
+    let steps =
+        [input("deletes", OPERATIONS, size), Step::valid("check history --model linearizable-register")];
+    let deletes = Feature::new("check register with deletes".to_owned(), steps);
+    catalogue
+        .simulated_workloads()
+        .map(of_run)
+        .chain(generated)
+        .chain([deletes])
+        .chain(others.map(of_other))
+        .collect()
 }
 
 /// Whether a simulated workload has this checker, or a kind of generated history names it.

@@ -12,7 +12,7 @@ use std::path::Path;
 
 use anyhow::{Result, bail};
 use clap::{Args, Subcommand};
-use rashomon_core::{Op, Seed};
+use rashomon_core::{Op, Seed, Value};
 use rashomon_histories::formats::{EventFormat, EventWriter, Format};
 use rashomon_histories::generate::{HistoryConfig, HistoryKind, Model, Outages};
 
@@ -37,6 +37,8 @@ enum Input {
     Rounds { checker: rounds::Checker },
     /// Appends and reads of short lists. With outages, there is one list, and its file grows quadratically.
     Lists,
+    /// One register whose changes are deletes in one of four cases, and 1% of whose operations never return.
+    Deletes,
     /// A history in a format that Rashomon only reads.
     Format { format: Format },
 }
@@ -58,8 +60,21 @@ pub(crate) fn write(arguments: &Arguments) -> Result<()> {
             let as_append = |op: Op| if op.f == "add" { Op { f: "append".to_owned(), ..op } } else { op };
             write_jsonl(HistoryKind::Set.generate(config, None).map(as_append), path)
         }
+        Input::Deletes => {
+            let config = HistoryConfig { open_per_mille: 10, ..config };
+            write_jsonl(HistoryKind::Register.generate(config, None).map(with_deletes), path)
+        }
         Input::Format { format } => write_format(format, config, path),
     }
+}
+
+/// Turns the write of every fourth value into a delete, and the reads of that value into reads of `null`.
+fn with_deletes(op: Op) -> Op {
+    if !op.value.as_u64().is_some_and(|value| value.is_multiple_of(4)) {
+        return op;
+    }
+    let f = if op.f == "write" { "delete".to_owned() } else { op.f };
+    Op { f, value: Value::Null, ..op }
 }
 
 /// Writes a history in Rashomon's own format.
