@@ -117,11 +117,13 @@ fn wrong_option(origin: &Origin, name: &str, reason: String) -> PlanError {
     origin.error_at(&format!("--set workload.{name}"), name, reason)
 }
 
-/// Refuses the default of an option that none of the program's workloads has, or that is out of range.
-pub(super) fn check_defaults(options: &Map<String, Value>, system: &System) -> Result<(), String> {
+/// Refuses the default of an option that does not exist, or that is out of range. A variant may inherit a
+/// default that none of its own workloads has.
+pub(super) fn check_defaults(options: &Map<String, Value>) -> Result<(), String> {
     for (name, value) in options {
-        let workload = system.workloads.iter().find(|workload| has_option(system, workload, name));
-        parse(name, value, system, workload.unwrap_or(&system.workloads[0]))?;
+        let option = MixOption::ALL.into_iter().find(|option| option.name() == name);
+        let unknown = || unknown_of("option", name, "the workloads", MixOption::ALL.map(MixOption::name));
+        option.ok_or_else(unknown)?.parse(value)?;
     }
     Ok(())
 }

@@ -18,6 +18,8 @@ use std::time::Duration;
 use crate::layers::{Layer, LayerKind, Layers, Place};
 use crate::{Environment, KindList, Machine, Nemesis, Plan, PlanError, PlanFile, System};
 pub use demands::Demands;
+#[cfg(test)]
+pub(crate) use subject::add_defaults;
 
 /// What decides the values that a request leaves open.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]

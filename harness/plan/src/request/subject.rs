@@ -68,13 +68,13 @@ impl Request {
 }
 
 /// Adds the `[defaults]` of a system file, and refuses what a program without requests cannot do.
-pub(super) fn add_defaults(layers: &mut Layers, system: &System) -> Result<(), PlanError> {
+pub(crate) fn add_defaults(layers: &mut Layers, system: &System) -> Result<(), PlanError> {
     let defaults = &system.declared.defaults;
     if let Some(error) = &defaults.error {
         return Err(error.clone());
     }
     for layer in &defaults.layers {
-        mixes::check_defaults(&layer.fields.workload_options, system)
+        mixes::check_defaults(&layer.fields.workload_options)
             .map_err(|reason| layer.origin.error("workload-options", reason))?;
         layers.add(Arc::clone(layer));
     }

@@ -190,6 +190,30 @@ mod tests {
 
     use super::*;
 
+    /// The share of deletes that a workload gets by default.
+    fn deletes_of(system: &System, workload: &str) -> Result<Option<u64>, crate::PlanError> {
+        let mut layers = crate::layers::Layers::default();
+        crate::request::add_defaults(&mut layers, system)?;
+        let mix = crate::mixes::resolve(&layers, system, workload)?;
+        Ok(mix.get(rashomon_core::generator::MixOption::Deletes))
+    }
+
+    #[test]
+    fn a_built_in_base_does_not_pass_on_its_deletes() {
+        let folder = tempfile::tempdir().unwrap();
+        let path = folder.path().join("mine.toml");
+        let deletes = |argument| deletes_of(&read_alone(argument, &BTreeMap::new()).unwrap(), "register");
+        assert_eq!(deletes("redis"), Ok(Some(10)));
+        for (keys, expected) in [
+            ("", None),
+            ("client.command.command = 'my-client'", None),
+            ("defaults.workload-options.deletes = '20%'", Some(20)),
+        ] {
+            std::fs::write(&path, format!("base = 'redis'\nname = 'mine'\n{keys}")).unwrap();
+            assert_eq!(deletes(path.to_str().unwrap()), Ok(expected), "{keys}");
+        }
+    }
+
     #[test]
     fn the_files_of_known_programs_are_valid_and_named_for_their_systems() {
         let with_variants = |name: &'static str| {
@@ -201,6 +225,9 @@ mod tests {
         for name in names().flat_map(with_variants) {
             let entry = read_alone(&name, &BTreeMap::new()).unwrap_or_else(|error| panic!("{error}"));
             assert_eq!(entry.name, name.replace(':', "-"));
+            for workload in &entry.workloads {
+                deletes_of(&entry, workload).unwrap_or_else(|error| panic!("{name}, {workload}: {error}"));
+            }
             let program = entry.kind.program().unwrap();
             for (setting, values) in &program.explored_settings {
                 for value in values {

@@ -109,9 +109,10 @@ impl Folder {
             Folder::Disk(_, files) if files.iter().any(|(known, _)| *known == file) => {
                 let table = Folder::Embedded(files.clone()).table(&file)?;
                 let (mut table, _) = with_variant(table, variant)?;
-                // `[explore]` is not inherited, since its settings may not fit the clients and workloads of
-                // the derived file.
+                // The settings of `[explore]` and deletes may not fit the clients and workloads of the derived
+                // file, so they are not inherited.
                 table.take("explore");
+                remove(&mut table, &["defaults", "workload-options", "deletes"])?;
                 Ok(table)
             }
             Folder::Disk(..) | Folder::Embedded(_) => {
@@ -146,6 +147,17 @@ impl Folder {
         Ok(table
             .based_on(base.map_err(|error| if error.line.is_none() { field.error(error) } else { error })?))
     }
+}
+
+/// Removes the field that these keys lead to, if there is one.
+fn remove(table: &mut Table, keys: &[&str]) -> Result<(), ProgramError> {
+    let Some((key, inner_keys)) = keys.split_first() else { return Ok(()) };
+    if let Some(field) = table.take(key).filter(|_| !inner_keys.is_empty()) {
+        let mut inner = field.table(*key)?;
+        remove(&mut inner, inner_keys)?;
+        *table = table.with_fields([inner.into_value_of(field)]).based_on(table.clone());
+    }
+    Ok(())
 }
 
 fn too_deep(base: &Field) -> ProgramError {
@@ -223,10 +235,7 @@ pub(super) fn select(folder: &Folder, file: &str, selection: &Selection) -> Resu
         scope.settings.insert(setting.name.clone(), setting.word()?);
     }
     if let Some(name) = selection.settings.keys().find(|name| !scope.settings.contains_key(*name)) {
-        return Err(wrong(format!(
-            "--set: {}",
-            unknown("setting", name, scope.settings.keys().map(String::as_str))
-        )));
+        return Err(wrong(unknown("setting", name, scope.settings.keys().map(String::as_str))));
     }
     scope.settings.extend(selection.settings.clone());
     scope.roles = table.clone().entries("roles")?.into_iter().map(|role| role.name).collect();
