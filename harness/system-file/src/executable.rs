@@ -63,7 +63,7 @@ impl Program {
 
 /// A name that is safe in file names and commands.
 fn system_name(file: &str) -> String {
-    let name = file.replace(|c: char| !c.is_ascii_alphanumeric() && !"_.".contains(c), "-");
+    let name = file.replace(|c: char| !c.is_alphanumeric() && !"_.".contains(c), "-");
     match name.trim_start_matches(['-', '.']) {
         "" => "program".to_owned(),
         name => name.to_owned(),

@@ -88,7 +88,10 @@ pub fn of_run(verdict: &RunVerdict, known: &[UntestedFault]) -> Vec<UntestedFaul
         };
         UntestedFault::new(fault.kind, reason.to_owned())
     });
-    one_per_kind(known.iter().cloned().chain(missing).collect())
+    // The shell can inject a fault that the plan has left out.
+    let had_effect = |kind| verdict.coverage.iter().any(|fault| fault.kind == kind && fault.took_effect > 0);
+    let known = known.iter().filter(|fault| fault.possible || !had_effect(fault.kind));
+    one_per_kind(known.cloned().chain(missing).collect())
 }
 
 /// Lists the faults that were requested for a system but took effect in none of its cases, or could not
@@ -172,6 +175,15 @@ mod tests {
         verdict.info.system = Some(system.to_owned());
         let suite = Suite::new("test", RunInfo::default(), 1, vec![Case::new("", &verdict)], vec![]);
         serde_json::from_str(&serde_json::to_string(&suite).unwrap()).unwrap()
+    }
+
+    #[test]
+    fn a_fault_that_took_effect_was_possible() {
+        let coverage = vec![Coverage { injected: 1, took_effect: 1, ..Coverage::new(Kill) }];
+        let verdict = RunVerdict::new(vec![], coverage, vec![], Totals::default(), Ended::Shell);
+        let left_out = [Kill, Partition]
+            .map(|kind| UntestedFault { possible: false, ..UntestedFault::new(kind, "why".into()) });
+        assert_eq!(of_run(&verdict, &left_out), left_out[1..]);
     }
 
     #[test]

@@ -277,17 +277,17 @@ fn a_fault_waits_for_a_type_of_message_and_the_trace_has_its_fields() {
 
 #[test]
 fn each_program_of_a_class_gets_a_row() {
-    let folder = class(&[("good", "lin-kv"), ("stale", "lin-kv cache"), ("broken", "no-such-program")]);
+    let folder = class(&[("good", "lin-kv"), ("Müller", "lin-kv cache"), ("broken", "no-such-program")]);
     fs::write(folder.path().join("plain"), "").unwrap();
     let (code, text) =
-        in_folder(&folder, "explore good stale broken plain --seeds 1 --seed 1 -t 6s --nemesis partition");
+        in_folder(&folder, "explore good Müller broken plain --seeds 1 --seed 1 -t 6s --nemesis partition");
     assert_eq!(code, Some(1), "{text}");
     let table = text.lines().find_map(|line| line.strip_prefix("  table   ")).unwrap();
     let table = fs::read_to_string(folder.path().join(table)).unwrap();
     let rows: Vec<&str> = table.lines().skip(1).collect();
     let expected = [
         ["good", "\"valid\"", "report.html"],
-        ["stale", "\"invalid\"", "report.html"],
+        ["\"Müller\",\"Müller\"", "\"invalid\"", "report.html"],
         ["broken", "\"unknown\"", "did not start"],
         ["plain", "\"unknown\"", "not executable"],
     ];

@@ -74,7 +74,7 @@ fn parse_variant(
     let project = super::compose::merge(&mut file, &text, export)?;
     let scope = file.scope.clone();
     let name = file.need("name")?;
-    let name = plain_name(&name, &public(&name)?)? + &suffix;
+    let name = name_with(&name, &public(&name)?, char::is_alphanumeric)? + &suffix;
     let implied = CustomWorkload::implied(file.clone())?;
     let mut custom: Vec<_> =
         file.entries("workload")?.iter().map(CustomWorkload::read).collect::<Result<_, _>>()?;
@@ -195,7 +195,12 @@ fn plan_value(field: &Field) -> Result<rashomon_core::Value, ProgramError> {
 
 /// Checks that a name is safe to use in file names and commands.
 fn plain_name(field: &Field, name: &str) -> Result<String, ProgramError> {
-    let is_plain = |c: char| c.is_ascii_alphanumeric() || "-_.".contains(c);
+    name_with(field, name, |c| c.is_ascii_alphanumeric())
+}
+
+/// A name of the letters and digits that `is_allowed` accepts, and of `-`, `_` and `.`.
+fn name_with(field: &Field, name: &str, is_allowed: fn(char) -> bool) -> Result<String, ProgramError> {
+    let is_plain = |c: char| is_allowed(c) || "-_.".contains(c);
     if name.is_empty() || name.starts_with(['-', '.']) || !name.chars().all(is_plain) {
         return Err(field.error(format!("`{name}` is not a name of letters, digits, `-`, `_` and `.`")));
     }

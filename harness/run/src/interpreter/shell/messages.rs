@@ -42,7 +42,7 @@ pub(super) fn list(unseen: &mut Unseen, filter: &[String], names: &NodeNames, wi
         let row = if kinds.is_empty() { *similar.entry(key).or_insert(rows.len()) } else { rows.len() };
         if row == rows.len() {
             let ends = format!("{} -> {}", names.of(link.from), names.of(link.to));
-            let kind = if *reply { format!("reply to {kind}") } else { kind.clone() };
+            let kind = if *reply { format!("{kind} (reply)") } else { kind.clone() };
             let content = if fate.is_empty() { text.clone() } else { format!("[{fate}] {text}") };
             rows.push((0, vec![at.to_string(), ends, kind, content]));
         }
