@@ -23,11 +23,17 @@ pub struct RunContext<'a> {
     pub measurement: Option<&'a Measurement>,
 }
 
-/// Writes the operations of clients. What is not known stays empty.
-pub fn write(history: &History, run: Option<RunContext<'_>>, output: &mut impl Write) -> io::Result<()> {
+/// Writes the operations of clients. What is not known stays empty, such as the times of a history that has
+/// only positions.
+pub fn write(
+    history: &History,
+    has_times: bool,
+    run: Option<RunContext<'_>>,
+    output: &mut impl Write,
+) -> io::Result<()> {
     let text = |text: Option<&String>| text.map_or_default(|text| csv::whole(text));
     let json = |value: &Value| if value.is_null() { String::new() } else { csv::whole(&value.to_string()) };
-    let time = |time: Option<Time>| time.map_or_default(|time| time.0.to_string());
+    let time = |time: Option<Time>| time.filter(|_| has_times).map_or_default(|time| time.0.to_string());
     writeln!(output, "{HEAD}")?;
     for pair in history.pairs().filter(|pair| pair.invoke.process != Process::Nemesis) {
         let (invoke, completion) = (pair.invoke, pair.completion);

@@ -95,9 +95,10 @@ pub(crate) fn run(arguments: &ConvertArguments) -> Result<Exit, CommandError> {
                 final_reads: &record.final_reads,
                 measurement: record.measurement.as_deref(),
             });
-            let notes =
-                (!recording.has_times).then(|| "the file has no times, so positions replace them".to_owned());
-            operations::write(&recording.history, context, &mut output).map(|()| Vec::from_iter(notes))
+            let has_times = recording.has_times;
+            let note = (!has_times).then(|| "the file lacks times, so their columns are empty".to_owned());
+            operations::write(&recording.history, has_times, context, &mut output)
+                .map(|()| Vec::from_iter(note))
         }
     };
     match written {

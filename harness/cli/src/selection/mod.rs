@@ -133,9 +133,9 @@ impl<'a> Selection<'a> {
         jobs.clamp(1, MAX_CLUSTERS)
     }
 
-    /// The anomalies that are expected of a system that fails by design. Alone, it is simply invalid.
+    /// The anomalies that are expected in a suite. A system that is tested alone is simply invalid.
     pub(crate) fn expected(&self, plan: &Plan) -> Option<&'static [&'static str]> {
-        Some(plan.system.flaw.filter(|_| self.is_several())?.anomalies)
+        anomalies_by_design(plan).filter(|_| self.is_several())
     }
 
     /// Runs a plan with real processes.
@@ -200,6 +200,11 @@ impl<'a> Selection<'a> {
         }
         suite
     }
+}
+
+/// The anomalies of a system that fails by design.
+pub(crate) fn anomalies_by_design(plan: &Plan) -> Option<&'static [&'static str]> {
+    Some(plan.system.flaw?.anomalies)
 }
 
 /// Runs a plan with real processes. An `expected` anomaly does not end the run, so it hides no other.

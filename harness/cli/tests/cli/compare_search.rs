@@ -1,7 +1,7 @@
 //! A comparison also searches each column for bugs, and its figures follow from its files.
 
 use std::collections::BTreeMap;
-use std::fs::read_to_string;
+use std::fs::{read_to_string, write};
 
 use serde_json::Value;
 
@@ -32,6 +32,29 @@ fn a_system_that_fails_by_design_is_expected_to() {
     let plan = concat!(env!("CARGO_MANIFEST_DIR"), "/../../docs/experiments/paused-holder.toml");
     let compare = format!("compare redlock --sim --nodes 9 --plan {plan} --rate 50 -t 6s --search 1s");
     run(&folder, &compare).exits(0).prints("1/1 as expected");
+}
+
+#[test]
+fn a_search_has_the_deletes_that_the_user_asks_for() {
+    let folder = tempfile::tempdir().unwrap();
+    let flags =
+        "--nemesis none --steady-time 1s --bug local-read --set workload.deletes=20% --set workload.keys=3";
+    run(&folder, &format!("compare raft --sim {flags}")).exits(1);
+    let comparison = read_to_string(folder.path().join("runs/latest/comparison.json")).unwrap();
+    let comparison: Value = serde_json::from_str(&comparison).unwrap();
+    let again = comparison["searches"][0]["command"].as_str().unwrap();
+    assert!(again.contains("workload.deletes=20%") && !again.contains("workload.keys"), "{again}");
+}
+
+#[test]
+fn a_table_of_operations_has_no_times_if_one_is_missing() {
+    let folder = tempfile::tempdir().unwrap();
+    let history = "{:process 0 :type :invoke :f :write :value 1 :time 500}\n\
+                   {:process 0 :type :ok :f :write :value 1}\n";
+    write(folder.path().join("history.edn"), history).unwrap();
+    let table = run(&folder, "convert history.edn --to csv").exits(0);
+    let row = rows(&table.stdout, 0..0).remove(0);
+    assert_eq!([&row["outcome"], &row["sent_ns"], &row["ended_ns"]], ["ok", "", ""]);
 }
 
 /// The rows of a CSV file. Only its `middle` columns may have commas, and are left out.

@@ -27,6 +27,7 @@ use crate::exit::{CommandError, Exit, fail};
 use crate::input::{plan, words};
 use crate::output::destination::wrong_folder;
 use crate::output::{ending, progress, terminal};
+use crate::selection::anomalies_by_design;
 use design::{Design, Planned};
 use rounds::Rounds;
 use search::Searches;
@@ -136,7 +137,7 @@ fn execute_all(
         let command = planned.command.clone().with_flag("--seed", plan.seed);
         let waits = &mut progress::Waits(&bar, &plan.system.name);
         let verdict = execute_one(&plan, &command, arguments.sim, turn.number, driver, waits);
-        let verdict = match search::expected(&plan) {
+        let verdict = match anomalies_by_design(&plan) {
             Some(expected) => verdict.map(|verdict| verdict.expecting(expected)),
             None => verdict,
         };

@@ -5,6 +5,7 @@
 
 use std::time::Duration;
 
+use rashomon_core::generator::MixOption;
 use rashomon_core::{RuledOut, Value};
 use rashomon_plan::{Mode, Plan, PlanError, PlanFile};
 use rashomon_results::comparison::{Condition, Search};
@@ -20,7 +21,7 @@ use super::wrong;
 use crate::driver::Driver;
 use crate::input::flags::{BudgetArguments, PlanArguments};
 use crate::output::progress;
-use crate::selection::{Member, SeriesFlags, SuiteArguments, Verb, run_expecting};
+use crate::selection::{Member, SeriesFlags, SuiteArguments, Verb, anomalies_by_design, run_expecting};
 
 /// Without `--search`, a simulation has a fixed number of seeds, so that its result repeats.
 const SIMULATED_SEEDS: u64 = 200;
@@ -161,10 +162,14 @@ fn flags_of_search(
         flags.set.extend(options.chain(file.settings).map(|(name, value)| format!("{name}={value}")));
         flags.fields.isolation = file.isolation;
     }
-    // The options of a workload may not fit the other workloads that the search draws.
+    // The options of a workload are its load, which the search draws. Only deletes add a kind of request.
     flags.set.extend(column.flags.set.iter().filter(|text| !text.starts_with("workload.")).cloned());
     if rules_out_progress(measured) {
         flags.set.clear();
+    }
+    if let Some(percent) = measured.mix.get(MixOption::Deletes) {
+        flags.set.push(format!("workload.deletes={percent}%"));
+        flags.fields.workload = Some(measured.workload.clone());
     }
     Ok(flags)
 }
@@ -193,7 +198,7 @@ impl ColumnSearch<'_> {
         let execute = |turn: Turn, ()| {
             let plan = plan_of(turn);
             let (settings, expected) =
-                (driver.settings(&plan, &member.command(series, &plan)), expected(&plan));
+                (driver.settings(&plan, &member.command(series, &plan)), anomalies_by_design(&plan));
             let run = SeedRun::new(plan, settings, false);
             if let Some(expected) = expected { run.expecting(expected).case } else { run.case }
         };
@@ -233,13 +238,8 @@ impl PlanRunner for ColumnSearch<'_> {
     fn run(&self, plan: &Plan, link: &SearchRun) -> Result<FinishedRun, RunError> {
         let command = self.member.command_of_search_run(plan);
         let settings = Settings { search: Some(link.clone()), ..self.driver.settings(plan, &command) };
-        run_expecting(plan, settings, expected(plan), &mut NoObserver, &self.driver.interrupted)
+        run_expecting(plan, settings, anomalies_by_design(plan), &mut NoObserver, &self.driver.interrupted)
     }
 
     fn log(&self, _plan: &Plan, _text: &str) {}
-}
-
-/// The anomalies that are expected of a system that fails by design.
-pub(super) fn expected(plan: &Plan) -> Option<&'static [&'static str]> {
-    Some(plan.system.flaw?.anomalies)
 }
