@@ -77,6 +77,13 @@ fn a_stale_value_needs_no_search_among_pending_deletes() {
 }
 
 #[test]
+fn a_lost_value_needs_no_search_if_no_delete_is_pending() {
+    let (verdict, _) =
+        check("linearizable-register", "write 1; delete; write 2 info; read 2; cas [3,4] fail; read null");
+    assert_eq!((verdict.valid, &verdict.stats["configurations"]), (Validity::Invalid, &json!(0)));
+}
+
+#[test]
 fn a_cache_may_miss_but_not_always() {
     for (expected, steps) in [
         ("", "write 1; read null; read 1; write 2 info; read 1; write 3; read 2"),

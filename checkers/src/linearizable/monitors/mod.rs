@@ -14,6 +14,7 @@ mod events;
 mod values;
 
 mod counter;
+mod deletes;
 mod register;
 
 mod pending_removals;
@@ -29,7 +30,8 @@ use crate::linearizable::ObjectType;
 
 pub(crate) use queue::order_queue;
 
-/// A few operations that no order explains, whatever the other operations are. Sorted.
+/// A few operations that no order explains, whatever the other operations are, apart from the deletes of a
+/// register. Sorted.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Conflict {
     pub(crate) ops: Vec<usize>,

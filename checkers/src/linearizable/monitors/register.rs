@@ -22,16 +22,12 @@
 //! operations, at a point between its call and return where the register has another value. If there is no
 //! such point, the key is left to the search.
 //!
-//! A delete writes the initial value again, so a read of that value no longer identifies its writer. Such a
-//! key needs the search. But the monitor still finds the conflicts among the other values, for which the
-//! search might try every subset of the pending deletes.
-//!
 //! A conflict between clusters needs only a few operations of each. Each pending operation among them also
 //! needs a definite operation that requires its value.
 
 use rustc_hash::FxHashMap;
 
-use super::{Conflict, Decision, find_reversal};
+use super::{Conflict, Decision, deletes, find_reversal};
 use crate::linearizable::Effect;
 use crate::linearizable::key_history::{KeyHistory, NEVER, NO_OP, Operation};
 
@@ -89,40 +85,29 @@ impl Cluster {
 
 /// Checks one key of a register. An error says why the key needs the general search instead.
 pub(super) fn check(history: &KeyHistory) -> Result<Decision, &'static str> {
-    if history.operations.iter().any(|operation| operation.effect.resulting_state() == Some(history.initial))
-    {
-        let (operations, states) = with_distinct_deletes(history);
-        let conflict = Versions::new(history, &operations, states)?.decide().err();
-        return conflict.map(Err).ok_or("the initial value was written again");
+    if history.operations.iter().any(|operation| deletes::is_delete(history, operation)) {
+        return deletes::find_conflict(history).map(Err);
     }
-    match Versions::new(history, &history.operations, history.object.state_count())?.decide() {
+    match decide(history, &history.operations, history.object.state_count())? {
         Ok(order) => place_failed_cas(history, order),
         conflict => Ok(conflict),
     }
 }
 
-/// Weakens the operations, so that none requires the initial value, and each delete writes a value of its
-/// own. Every order of the history is an order of these too. Also returns the number of their states.
-fn with_distinct_deletes(history: &KeyHistory) -> (Vec<Operation>, usize) {
-    let mut states = history.object.state_count();
-    let mut written = |state: u32| {
-        if state != history.initial {
-            return state;
-        }
-        states += 1;
-        states as u32 - 1
-    };
-    let weaken = |operation: &Operation| {
-        let effect = match operation.effect {
-            Effect::Read(state) if state == history.initial => Effect::ReadOnly,
-            Effect::Cas(from, to) if from != history.initial => Effect::Cas(from, written(to)),
-            Effect::Write(to) | Effect::Cas(_, to) => Effect::Write(written(to)),
-            other => other,
-        };
-        Operation { effect, ..*operation }
-    };
-    let operations = history.operations.iter().map(weaken).collect();
-    (operations, states)
+/// Orders all operations but the failed cas. They have the times of `history`, and name this many `states`.
+pub(super) fn decide(
+    history: &KeyHistory,
+    operations: &[Operation],
+    states: usize,
+) -> Result<Decision, &'static str> {
+    let mut versions = Versions::new(history, operations, states)?;
+    let order =
+        versions.include_pending().and_then(|()| versions.link_reads()).and_then(|()| versions.order());
+    // A pending operation contributes to a conflict only together with a definite one that requires it.
+    let definite = |op: &usize| versions.required_by.get(&(*op as u32)).copied().unwrap_or(NO_OP);
+    Ok(order.map_err(|Conflict { ops, .. }| {
+        Conflict::between(ops.iter().flat_map(|op| [*op as u32, definite(op)]))
+    }))
 }
 
 impl<'v> Versions<'v> {
@@ -149,16 +134,6 @@ impl<'v> Versions<'v> {
         }
         let next_read = vec![NO_OP; operations.len()];
         Ok(Versions { history, operations, list, next_read, required_by: FxHashMap::default() })
-    }
-
-    /// Orders all operations but the failed cas.
-    fn decide(mut self) -> Decision {
-        let order = self.include_pending().and_then(|()| self.link_reads()).and_then(|()| self.order());
-        // A pending operation contributes to a conflict only together with a definite one that requires it.
-        let definite = |op: &usize| self.required_by.get(&(*op as u32)).copied().unwrap_or(NO_OP);
-        order.map_err(|Conflict { ops, .. }| {
-            Conflict::between(ops.iter().flat_map(|op| [*op as u32, definite(op)]))
-        })
     }
 
     fn version(&self, state: u32) -> &Version {
