@@ -212,6 +212,10 @@ mod tests {
             std::fs::write(&path, format!("base = 'redis'\nname = 'mine'\n{keys}")).unwrap();
             assert_eq!(deletes(path.to_str().unwrap()), Ok(expected), "{keys}");
         }
+        std::fs::write(&path, "base = 'redis'\nname = 'mine'\ndefaults.workload-options.deletes = '60%'")
+            .unwrap();
+        let error = deletes(path.to_str().unwrap()).unwrap_err().to_string();
+        assert!(error.contains("mine.toml:3: "), "{error}");
     }
 
     #[test]

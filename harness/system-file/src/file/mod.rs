@@ -106,9 +106,6 @@ fn parse_variant(
     let missing =
         roles.iter().flat_map(roles::Role::commands).find_map(|command| command.missing.clone()).or(missing);
     let (setup, setup_timeout) = file.read("cluster", read_cluster)?.unwrap_or_default();
-    let default = |field: &Field| {
-        Ok(PlanDefault { name: field.name.clone(), value: plan_value(field)?, place: field.error("") })
-    };
     let tests = file.read("tests", |field| suite::TestSuite::read(field, &roles))?;
     let notes = project.iter().flat_map(super::Project::notes);
     let mut program = Program {
@@ -136,7 +133,7 @@ fn parse_variant(
         expected_errors: file.read("expected-errors", expected_errors)?,
         start_timeout: roles.iter().map(|role| role.timeout).max().unwrap_or_default(),
         timeout,
-        defaults: file.entries("defaults")?.iter().map(default).collect::<Result<_, _>>()?,
+        defaults: read_defaults(&file.entries("defaults")?)?,
         faults: file
             .entries("faults")?
             .iter()
@@ -185,6 +182,24 @@ fn expected_errors(field: &Field) -> Result<Share, ProgramError> {
 /// Reads a string that will appear in results, and redacts its secrets.
 fn public(field: &Field) -> Result<String, ProgramError> {
     field.text().map(|text| rashomon_user_text::secrets::redact_known(&text))
+}
+
+/// Reads `[defaults]`. Each option of the workload is a default of its own, since the options may come from
+/// several files, and an error must name the right one.
+fn read_defaults(fields: &[Field]) -> Result<Vec<PlanDefault>, ProgramError> {
+    let mut defaults = Vec::new();
+    for field in fields {
+        let default =
+            |value, place: &Field| PlanDefault { name: field.name.clone(), value, place: place.error("") };
+        if field.name == "workload-options" {
+            for option in field.table("`workload-options`")?.rest() {
+                defaults.push(default(serde_json::json!({ &option.name: plan_value(&option)? }), &option));
+            }
+        } else {
+            defaults.push(default(plan_value(field)?, field));
+        }
+    }
+    Ok(defaults)
 }
 
 /// Reads a value of `[defaults]`. A string such as `"{rate}"` becomes a number if the setting is a number.
