@@ -1,7 +1,7 @@
 //! A register with deletes, whose other values were written only once.
 //!
-//! A delete writes the initial value again, so a read of that value does not identify its writer, and only the
-//! search can find an order. But where there is none, the search may try every subset of the pending
+//! A delete writes the initial value again, so a read of that value does not identify its writer, and only
+//! the search can find an order. But where there is none, the search may try every subset of the pending
 //! operations. So this module finds the usual conflicts first.
 
 use super::events::{Event, events};

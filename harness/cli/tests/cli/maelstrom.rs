@@ -126,7 +126,7 @@ fn lin_kv() {
 #[test]
 fn transactions() {
     // What shows first depends on which micro-ops of other transactions come between.
-    let split = ["internal", "lost-update", "G0", "G1b", "G1c", "G-single", "G2-item"];
+    let split = ["internal", "lost-update", "G0", "G1b", "G1c", "G-single", "G2-item", "cyclic-commit-order"];
     checks("txn-list-append", &[], "txn", "split", &split);
     checks("txn-rw-register", &[], "txn", "split", &split);
 }

@@ -109,8 +109,8 @@ impl Folder {
             Folder::Disk(_, files) if files.iter().any(|(known, _)| *known == file) => {
                 let table = Folder::Embedded(files.clone()).table(&file)?;
                 let (mut table, _) = with_variant(table, variant)?;
-                // The settings of `[explore]` and deletes may not fit the clients and workloads of the derived
-                // file, so they are not inherited.
+                // The settings of `[explore]` and deletes may not fit the clients and workloads of the
+                // derived file, so they are not inherited.
                 table.take("explore");
                 remove(&mut table, &["defaults", "workload-options", "deletes"])?;
                 Ok(table)
