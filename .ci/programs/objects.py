@@ -5,8 +5,8 @@
 | `correct` | keeps every object |
 | `ignores-etags` | writes although `If-Match` names another version |
 | `revives` | brings an object back 50 ms after its delete |
-| `evicts` | forgets an object after 100 ms |
-| `evicts-to-old` | then has the previous object again |
+| `evicts` | forgets every third change of an object, and the object with it |
+| `evicts-to-old` | has the previous object again 100 ms after a change |
 | `forgets` | stores nothing |
 """
 
@@ -37,7 +37,7 @@ def current(path: str) -> Change | None:
     if last is None or STYLE == "forgets":
         return None
     age = time.monotonic() - last.at
-    if STYLE == "evicts" and age > 0.1:
+    if STYLE == "evicts" and len(earlier) % 3 == 0:
         return None
     is_undone = (STYLE == "evicts-to-old" and age > 0.1) or (STYLE == "revives" and last.body is None and age > 0.05)
     found = earlier[-1] if is_undone else last
