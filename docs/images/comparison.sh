@@ -18,5 +18,5 @@ cat "$runs/latest/comparison.html" - >"$work/picture.html" <<'END'
 </style>
 END
 chromium --headless --no-sandbox --disable-gpu --no-first-run --disable-background-networking --disable-component-update \
-    --hide-scrollbars --user-data-dir="$work/profile" --window-size=1180,1370 \
+    --hide-scrollbars --user-data-dir="$work/profile" --window-size=1180,1560 \
     --screenshot="$images/comparison.png" "file://$work/picture.html" 2>/dev/null
