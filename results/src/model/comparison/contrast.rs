@@ -237,6 +237,9 @@ impl Contrast {
             Certainty::Inconclusive => "which may be chance; more --seeds would tell".to_owned(),
             Certainty::WithinNoise => "which is within the noise".to_owned(),
             Certainty::Identical => "the same in every run".to_owned(),
+            Certainty::TooFewRuns | Certainty::Starved if self.quantity.name == DAMAGE[0] => {
+                "which shows a loss, but not its usual size".to_owned()
+            }
             Certainty::TooFewRuns => "which may be noise: both sides need 5 runs (--seeds)".to_owned(),
             Certainty::Starved => "which may be noise: the machine was too busy".to_owned(),
             Certainty::LowerBound => "which is uncertain: some runs show only a lower bound".to_owned(),

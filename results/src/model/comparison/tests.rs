@@ -8,11 +8,16 @@ use crate::Totals;
 /// Five seeds of each system, with its workload and its number of hops. The system `busy` is starved.
 fn comparison(systems: &[(&str, &str, f64)]) -> Comparison {
     const HOPS: Figure = Figure::new("hops", Unit::Number, Statistic::Mean).over(Period::WholeRun);
+    comparison_of(&HOPS, systems)
+}
+
+/// Like [`comparison`], with another figure.
+fn comparison_of(figure: &Figure, systems: &[(&str, &str, f64)]) -> Comparison {
     let mut runs = Vec::new();
-    for &(system, workload, hops) in systems {
+    for &(system, workload, value) in systems {
         let mut figures =
             Figures { labels: [("level".into(), "strict".into())].into(), ..Figures::default() };
-        figures.add(&HOPS, Time::ZERO, hops);
+        figures.add(figure, Time::ZERO, value);
         let mut verdict =
             RunVerdict::new(Vec::new(), Vec::new(), Vec::new(), Totals::default(), Ended::TimeLimit);
         let measurement = verdict.measurement.get_or_insert_default();
@@ -179,6 +184,13 @@ fn a_change_must_exceed_the_spread_and_what_chance_gives_among_all_figures() {
         let answer = with_baseline(night(now, others), &night(earlier, others)).answer();
         assert!(answer[0].contains(expected), "{now:?} among {others}: {answer:?}");
     }
+}
+
+#[test]
+fn lost_writes_are_no_noise_on_a_busy_machine() {
+    const LOST: Figure = Figure::new("lost writes", Unit::Number, Statistic::Sum).over(Period::WholeRun);
+    let answer = comparison_of(&LOST, &[("base", "set", 0.0), ("busy", "set", 88.0)]).answer();
+    assert!(answer.iter().any(|line| line.contains("shows a loss, but not its usual size")), "{answer:?}");
 }
 
 #[test]
