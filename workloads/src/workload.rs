@@ -628,8 +628,9 @@ mod tests {
              A deleted register reads as `null`.\n\n\
              A system gets no deletes unless it opts in. In a system file, [define the request](clients.md#deletes) \
              and set `workload-options.deletes = \"10%\"` in `[defaults]`; a built-in `base` does not pass that on. \
-             A system in Rust sets `deletes` in its `SystemInfo`, and sweeps then vary the share. `compare` sends \
-             deletes only if you set the option. Programs for Maelstrom never get one.\n"
+             A system in Rust sets `deletes` in its `SystemInfo`, and sweeps then vary the share. The measured runs \
+             of `compare` have deletes only if `--set` or a plan file asks for them. Programs for Maelstrom never \
+             get one.\n"
         )
     }
 

@@ -25,8 +25,9 @@ keys! {
             link "workloads" => "workloads.md";
         "durable": Either(&[Flag, Text]), "whether acknowledged writes must survive crashes. `false` \
             is for nodes that keep nothing on disk. They get no faults that end processes, except from a \
-            script that hits only a part of the cluster. With `\"process-crash\"`, writes must survive a \
-            kill, but a power failure may lose them [true; with `[client.maelstrom]`, false]",
+            script that hits only a part of the cluster. A program for Maelstrom also gets those that \
+            `--nemesis` names. With `\"process-crash\"`, writes must survive a kill, but a power failure \
+            may lose them [true; with `[client.maelstrom]`, false]",
             link "may lose them" => "../guide/embedded.md#stores-that-may-lose-writes";
         "locks-end-with-node": Flag => false, "whether a lock may end with the process of the node that \
             granted it, as with `flock`. It applies to the workloads `mutex` and `fenced-mutex`. Do not set \
@@ -123,7 +124,7 @@ keys! {
             check",
             link "health check" => "recovery.md";
         "timeout": Text, "how long a node may take to get ready, and how long `join` and `leave` may take \
-            [30s, or longer for a first start that makes progress]",
+            [30s, or longer for a first start that makes progress; with `[client.maelstrom]`, 10s]",
             link "first start" => "images.md#the-first-start";
         "leader": Either(&[Text, Table(&CONDITION)]), "the condition that shows that a node is the leader, \
             in the same forms as `ready`. If it holds for several nodes of a group, the newest counts. \
