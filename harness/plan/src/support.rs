@@ -110,6 +110,9 @@ impl Cluster<'_> {
                 format!("{kind} would lose the data of {name}, which has `durable = false`; {advice}");
             add(if loses_all { Cause::Unpromised } else { Cause::Pointless }, reason);
         }
+        if kind == FaultKind::Duplicate && system.speaks_maelstrom() {
+            add(Cause::Pointless, "Maelstrom's network delivers no message twice".into());
+        }
         if is_small {
             add(Cause::Pointless, format!("{kind} needs more nodes to reveal a bug"));
         }

@@ -264,6 +264,18 @@ fn a_system_file_gives_each_node_a_folder_and_may_ask_for_crashes() {
 }
 
 #[test]
+fn messages_are_duplicated_only_if_the_user_names_that_fault() {
+    let folder = class(&[("ids", "unique-ids")]);
+    for (faults, has_duplicates) in [("all", false), ("all,duplicate", true)] {
+        let (_, text) = in_folder(
+            &folder,
+            &format!("test ./ids -w unique-ids -t 1s --nemesis-interval 200ms --nemesis {faults}"),
+        );
+        assert_eq!(latest(&folder, "plan.json").contains("\"duplicate\""), has_duplicates, "{text}");
+    }
+}
+
+#[test]
 fn a_fault_waits_for_a_type_of_message_and_the_trace_has_its_fields() {
     let folder = class(&[("gossip", "broadcast")]);
     let plan = "version = 1\nworkload = 'broadcast'\ntime-limit = '3s'\nrate = 50\n[[nemesis.script]]\n\
