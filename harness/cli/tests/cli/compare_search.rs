@@ -57,6 +57,13 @@ fn a_table_of_operations_has_no_times_if_one_is_missing() {
     assert_eq!([&row["outcome"], &row["sent_ns"], &row["ended_ns"]], ["ok", "", ""]);
 }
 
+#[test]
+fn a_broker_that_returns_as_a_follower_has_recovered() {
+    let folder = tempfile::tempdir().unwrap();
+    let flags = "--workload consumer-group --nemesis kill --rate 50 --max-recovery 5s --search 0s";
+    run(&folder, &format!("compare queue --sim {flags}")).exits(0);
+}
+
 /// The rows of a CSV file. Only its `middle` columns may have commas, and are left out.
 fn rows(text: &str, middle: std::ops::Range<usize>) -> Vec<BTreeMap<String, String>> {
     let mut lines = text.lines();

@@ -112,7 +112,8 @@ impl Returns {
     pub(crate) fn completed(&mut self, now: Time, process: u64, outcome: &Outcome) {
         if let Some((&node, reader)) = self.readers.iter_mut().find(|(_, reader)| reader.process == process) {
             reader.due = now + PAUSE;
-            if matches!(outcome, Outcome::Ok(..)) {
+            // The precondition of a repeated read may no longer hold, such as the generation of a consumer.
+            if matches!(outcome, Outcome::Ok(..) | Outcome::Mismatch(..)) {
                 self.served(node);
             }
         }
