@@ -128,6 +128,6 @@ pub use timers::Timers;
 pub use trace::{AnswerKind, EndCause, Trace, TraceEvent};
 pub use verdict::{Anomaly, Cause, Class, Problem, Validity, Verdict};
 pub use world::{
-    Background, Breakpoints, Call, ClientConnection, Connections, Diagnostics, Event, Inspection,
+    Background, Breakpoints, Call, ClientConnection, Connections, Diagnostics, Event, Exchange, Inspection,
     Instrumentation, Supervision, SyncBegins, TestCommand, TestFailure, Usage, UserTests, World, WorldError,
 };

@@ -70,6 +70,17 @@ pub trait Supervision {
     fn constant_rejection(&self) -> Option<String>;
 }
 
+/// A request and its reply, in the program's own protocol. Secrets are hidden, and long texts are cut.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Exchange {
+    /// The request as it was sent, such as `SET 3 7`.
+    pub request: String,
+    /// The reply as it was received, such as `+OK`. `None` if none came.
+    pub reply: Option<String>,
+    /// The file and line that define the request, or else those of the `[client]` table.
+    pub place: Option<String>,
+}
+
 /// Provides the evidence that explains why a node has failed.
 pub trait Diagnostics {
     /// The last lines that a node and its client programs have printed, under headings. Empty if they have
@@ -87,6 +98,12 @@ pub trait Diagnostics {
     /// Whether a node is still starting and has no open TCP port, or was ended in that state for being late.
     fn is_stuck_in_start(&self, _node: NodeId) -> bool {
         false
+    }
+
+    /// The last attempt of the last call of a process, even if the process has ended. Exchanges are kept only
+    /// until [`World::end_warm_up`].
+    fn last_exchange(&self, _process: u64) -> Option<Exchange> {
+        None
     }
 }
 

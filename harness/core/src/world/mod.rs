@@ -10,7 +10,8 @@ use crate::client::{Fallback, Outcome, Policy};
 use crate::rpc::Body;
 use crate::{ActiveClock, AnyProbe, Disruption, FaultId, Impact, NodeId, Point, ProcessExit, Reason, Time};
 pub use capabilities::{
-    Background, Breakpoints, Connections, Diagnostics, Inspection, Instrumentation, Supervision, UserTests,
+    Background, Breakpoints, Connections, Diagnostics, Exchange, Inspection, Instrumentation, Supervision,
+    UserTests,
 };
 
 /// A request that a client process makes.
