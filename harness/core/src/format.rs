@@ -4,7 +4,7 @@
 //! are in `rashomon_results::store::migration`.
 
 /// The version that this program writes. It reads all earlier ones too.
-pub const VERSION: u64 = 2;
+pub const VERSION: u64 = 3;
 
 /// Checks that this program can read a version of the format with the name `format`.
 pub fn check_version(format: &str, version: u64) -> Result<(), String> {

@@ -14,7 +14,7 @@ use crate::text::{self, NotText};
 use crate::{Kind, Op, Process};
 
 /// The first line of a history file. That of a run also has the fields of its [`Origin`](crate::Origin).
-pub const HEADER: &str = r#"{"rashomon":"history","version":2}"#;
+pub const HEADER: &str = r#"{"rashomon":"history","version":3}"#;
 
 /// Maximum line length in bytes.
 pub const MAX_LINE: u64 = 16 << 20;

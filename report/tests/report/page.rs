@@ -380,7 +380,7 @@ fn files_that_cannot_be_read_are_named_with_line_and_reason() {
     let out = tempfile::tempdir().unwrap();
     let run = store(out.path(), &sample(Wanted::default()));
     fs::write(run.plan_file(), "{\"version\":1,\n").unwrap();
-    fs::write(run.verdict_file(), "{\"version\":3}").unwrap();
+    fs::write(run.verdict_file(), "{\"version\":99}").unwrap();
     fs::write(run.network_file(), "[]").unwrap();
     fs::write(run.schedule_file(), "").unwrap();
     let text = fs::read_to_string(run.history_file()).unwrap();
@@ -389,7 +389,7 @@ fn files_that_cannot_be_read_are_named_with_line_and_reason() {
     complete(&page);
     for text in [
         "plan.json:2: EOF while parsing a value",
-        "verdict.json:1: version 3 of the verdict format",
+        "verdict.json:1: version 99 of the verdict format",
         "network.json:1: ",
         "schedule.jsonl:1: the file is empty",
         "history.jsonl:2: unknown variant `invoked`",

@@ -240,7 +240,7 @@ fn errors_name_line_and_reason() {
         ("{\"type\":\"invoke\",\"process\":0}", "line 1: the op has no f"),
         (
             "{\"rashomon\":\"history\",\"version\":9}\n",
-            "line 1: version 9 of the history format; this program reads versions 1 to 2, so upgrade Rashomon",
+            "line 1: version 9 of the history format; this program reads versions 1 to 3, so upgrade Rashomon",
         ),
         ("{\"rashomon\":\"schedule\",\"version\":1}\n", "line 1: this is a `schedule` file, not a history"),
         (

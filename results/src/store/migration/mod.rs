@@ -7,6 +7,7 @@
 //! Histories have had no other changes, so their readers only check the version.
 
 mod version_2;
+mod version_3;
 
 #[cfg(test)]
 mod tests;
@@ -21,7 +22,8 @@ use serde_json::{Value, json};
 type Migration = fn(&mut Value, &Path);
 
 /// For each version after the first, the function that finds its migration of a format, by the format's name.
-const VERSIONS: [fn(&str) -> Option<Migration>; VERSION as usize - 1] = [version_2::migration];
+const VERSIONS: [fn(&str) -> Option<Migration>; VERSION as usize - 1] =
+    [version_2::migration, version_3::migration];
 
 fn migrations(format: &str, version: u64) -> impl Iterator<Item = Migration> {
     (2..).zip(VERSIONS).filter(move |(next, _)| *next > version).filter_map(move |(_, find)| find(format))
