@@ -11,6 +11,7 @@ use crate::error::StreamError;
 use crate::limits::{MAX_REPLY, ReplyLimit};
 use crate::server::{Connection, Endpoint, Protocol, Server};
 use crate::stream::{self, CHUNK};
+use crate::transcript;
 
 /// The endpoint of a node that listens at this address.
 pub fn endpoint(address: std::net::SocketAddrV4) -> Box<dyn Endpoint> {
@@ -60,6 +61,7 @@ pub fn number(request: &Body) -> u64 {
 /// Sends a request. An error says why the outcome is unknown.
 pub async fn send(mut writer: impl AsyncWrite + Unpin, request: &Body) -> Result<(), StreamError> {
     let mut line = serde_json::to_vec(request).expect("a JSON object can be written as JSON");
+    transcript::sent(|| String::from_utf8_lossy(&line).into_owned());
     line.push(b'\n');
     stream::send(&mut writer, &line).await.map_err(StreamError::Broken)
 }
@@ -88,7 +90,11 @@ impl Input {
     pub fn reply(&mut self, msg_id: u64) -> Result<Option<Attempt>, StreamError> {
         while let Some(end) = self.0.iter().position(|byte| *byte == b'\n') {
             let line: Vec<u8> = self.0.drain(..=end).collect();
-            match parse(&line[..end], msg_id) {
+            let reply = parse(&line[..end], msg_id);
+            if reply != Reply::Late {
+                transcript::received(|| String::from_utf8_lossy(&line).into_owned());
+            }
+            match reply {
                 Reply::Expected(attempt) => return Ok(Some(attempt)),
                 Reply::Late => {}
                 Reply::Invalid(reason) => {

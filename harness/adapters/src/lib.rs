@@ -18,6 +18,7 @@ mod server;
 mod stream;
 mod timeout;
 mod tls;
+pub mod transcript;
 mod value_size;
 
 mod etcd;

@@ -4,7 +4,7 @@ use bytes::BufMut;
 use rashomon_core::client::Attempt;
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
 
-use crate::ReplyLimit;
+use crate::{ReplyLimit, transcript};
 
 /// Buffer size of each read, in bytes.
 pub(crate) const CHUNK: usize = 4 * 1024;
@@ -44,13 +44,18 @@ pub(crate) async fn receive<T>(
         let mut rest = input.as_slice();
         match parse(&mut rest) {
             Ok(message) => {
-                input.drain(..input.len() - rest.len());
+                let length = input.len() - rest.len();
+                transcript::received(|| String::from_utf8_lossy(&input[..length]).into_owned());
+                input.drain(..length);
                 return Ok(message);
             }
             Err(Unparsed::Incomplete) if input.len() <= limit => {}
             Err(Unparsed::Incomplete) => return Err(ReplyLimit::Size.into()),
             Err(Unparsed::BeyondLimit(limit)) => return Err(limit.into()),
-            Err(Unparsed::Invalid(reason)) => return Err(reason.into()),
+            Err(Unparsed::Invalid(reason)) => {
+                transcript::received(|| String::from_utf8_lossy(input).into_owned());
+                return Err(reason.into());
+            }
         }
         input.reserve(CHUNK);
         read_more(&mut reader, input).await?;

@@ -17,6 +17,7 @@ mod pool;
 
 mod attempt;
 mod command;
+mod exchanges;
 mod ports;
 mod trace;
 

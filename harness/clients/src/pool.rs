@@ -11,7 +11,7 @@ use rashomon_adapters::{
 };
 use rashomon_core::client::{Attempt, Attempts, Outcome, Policy, Step};
 use rashomon_core::rpc::{Body, ErrorCode, RpcError};
-use rashomon_core::{ActiveClock, Call, ClientConnection, NodeId, Reason, Time};
+use rashomon_core::{ActiveClock, Call, ClientConnection, Exchange, NodeId, Reason, Time};
 use rashomon_net::fabric::Connector;
 use rashomon_net::pipes::Pipes;
 use rashomon_net::presence::Presence;
@@ -28,6 +28,7 @@ use tokio::time::sleep;
 use crate::attempt::{Tried, unsent};
 use crate::command::{ClientEnvironment, CommandClient};
 use crate::diversion::Diversion;
+use crate::exchanges::Exchanges;
 use crate::ports::Ports;
 use crate::trace::TracedAttempt;
 
@@ -181,6 +182,7 @@ pub struct ClientPool {
 #[derive(Debug)]
 struct Shared {
     diversion: Diversion,
+    exchanges: Exchanges,
     clock: Clock,
     active_clock: ActiveClock,
     servers: BTreeMap<NodeId, Mutex<Arc<AnyServer>>>,
@@ -207,6 +209,7 @@ impl ClientPool {
         let requests = AtomicU64::new(0);
         let shared = Shared {
             diversion: Diversion::default(),
+            exchanges: Exchanges::new(),
             clock,
             active_clock: ActiveClock::default(),
             servers: servers.into_iter().map(|(node, server)| (node, Mutex::new(Arc::new(server)))).collect(),
@@ -246,6 +249,7 @@ impl ClientPool {
     /// Begins a call and sends its first request.
     pub fn call(&self, call: Call) {
         let Call { process, sequence, nodes, read_only, mut body, fallback, connection } = call;
+        self.shared.exchanges.begin_call(process, &body);
         body.insert("session".to_owned(), process.into());
         body.insert("sequence".to_owned(), sequence.into());
         let attempts =
@@ -260,6 +264,16 @@ impl ClientPool {
     /// Frees the connections and client programs of a client that makes no further call.
     pub fn end_session(&self, session: u64) {
         self.shared.servers.keys().for_each(|node| self.shared.server(*node).end_session(session));
+    }
+
+    /// The last attempt that a process has sent in its last call. `None` after the warm-up.
+    pub fn last_exchange(&self, process: u64) -> Option<Exchange> {
+        self.shared.exchanges.last(process)
+    }
+
+    /// Stops keeping exchanges.
+    pub fn end_warm_up(&self) {
+        self.shared.exchanges.end_warm_up();
     }
 
     /// When a call last waited for a client program to start.
@@ -333,8 +347,9 @@ impl Shared {
                     let traced =
                         TracedAttempt { tracer: &self.tracer, has_content, process, node, attempt: msg_id };
                     traced.request(self.clock.now(), &body);
+                    let request = server.request(&self.connector, &body, connection, time_left);
                     let Tried { attempt, start_time, has_lost_copy } =
-                        server.request(&self.connector, &body, connection, time_left).await;
+                        self.exchanges.record(process, request).await;
                     traced.answer(self.clock.now(), &attempt);
                     presence.record(&attempt);
                     let is_unsent = matches!(

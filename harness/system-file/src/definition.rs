@@ -124,6 +124,8 @@ pub struct Program {
     pub setup_timeout: Option<Duration>,
     /// How clients send requests.
     pub client: ClientProtocol,
+    /// The file and the line of `[client]`.
+    pub client_place: Option<String>,
     /// The user's own test suite, from `[tests]`.
     pub tests: Option<super::TestSuite>,
     /// If this test was generated from a Compose file: the command that writes it out as an editable system

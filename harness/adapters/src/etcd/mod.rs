@@ -210,6 +210,7 @@ impl Session<'_> {
             }
         };
         let message = self.message("watch", &requests);
+        self.connection.transcribe(&message);
         let (status, body) = self.connection.exchange_until(message, timeout).await?;
         // Data after the last newline is incomplete.
         let end = body.iter().rposition(|byte| *byte == b'\n').filter(|_| status.is_success());
@@ -283,6 +284,9 @@ impl Session<'_> {
     /// Calls a method of the gateway and returns its reply.
     async fn call(&mut self, method: &str, body: &Value) -> Result<Value, Attempt> {
         let message = self.message(method, body);
+        if !self.connection.is_logging_in {
+            self.connection.transcribe(&message);
+        }
         let (status, body) = self.connection.exchange(message).await?;
         let reply = classify(status, &body);
         if matches!(&reply, Err(Attempt::Error(error)) if error.text.contains(OLD_TOKEN)) {

@@ -25,7 +25,7 @@ use std::time::Duration;
 
 use hyper::body::{Body as _, Incoming};
 use hyper::client::conn::http1::{self, SendRequest};
-use hyper::header::{CONTENT_LENGTH, CONTENT_TYPE, HOST, TRANSFER_ENCODING};
+use hyper::header::{CONTENT_LENGTH, CONTENT_TYPE, HOST, IF_MATCH, TRANSFER_ENCODING};
 use hyper::{HeaderMap, Request, StatusCode};
 use rashomon_core::Value;
 use rashomon_core::client::{Attempt, ReasonKind};
@@ -37,7 +37,7 @@ use tokio::time::{Instant, timeout_at};
 use crate::limits::{MAX_REPLY, ReplyLimit};
 use crate::reply::success;
 use crate::server::{Connection, KeepAlive, Protocol};
-use crate::{SharedState, Tls};
+use crate::{SharedState, Tls, transcript};
 pub(crate) use config::HttpClient;
 use config::{HttpBody, HttpRequest};
 use login::{LOGIN, Session, TOKEN};
@@ -154,6 +154,10 @@ impl Protocol for Http {
         let uri = message.uri().clone();
         let line = format!("{} {uri}", message.method());
         let page = is_page.then(|| redirect.unwrap_or_else(|| Redirect::start(self.address, &message)));
+        if self.session.is_none() || kind != LOGIN {
+            transcript::defined_at(&expressed.place);
+            connection.transcribe(&message);
+        }
         let (status, body) = connection.exchange(message).await?;
         let HttpConnection { headers, is_framed, .. } = &*connection;
         let body = coding::decoded(headers, body, *is_framed)?;
@@ -288,6 +292,17 @@ impl HttpConnection {
         }
     }
 
+    /// Adds a request to the transcript. Its headers may hold credentials, so only `If-Match` is shown.
+    pub(super) fn transcribe(&self, message: &Request<String>) {
+        transcript::sent(|| {
+            let header = |name| message.headers().get(name).and_then(|value| value.to_str().ok());
+            let scheme = if self.tls.is_some() { "https" } else { "http" };
+            let url = format!("{scheme}://{}{}", header(HOST).unwrap_or_default(), message.uri());
+            let condition = header(IF_MATCH).map_or_default(|tag| format!("(If-Match: {tag}) "));
+            format!("{} {url} {condition}{}", message.method(), message.body())
+        });
+    }
+
     /// Sends a request and reads its whole reply. If there is no reply, the error is the result of the
     /// attempt.
     pub(super) async fn exchange(
@@ -321,6 +336,10 @@ impl HttpConnection {
         // A stream that was cut short ends the connection, since its rest would be mistaken for the next
         // reply.
         self.closed |= timeout(&body).is_some();
+        transcript::received(|| {
+            let plain = coding::decoded(&self.headers, body.clone(), self.is_framed).unwrap_or_default();
+            format!("{} {}", status.as_u16(), String::from_utf8_lossy(&plain))
+        });
         Ok((status, body))
     }
 

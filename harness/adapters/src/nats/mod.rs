@@ -25,12 +25,12 @@ use serde_json::{Map, json};
 use tokio::net::TcpStream;
 
 use crate::adapter::Login;
-use crate::json_lines;
 use crate::limits::{MAX_REPLY, ReplyLimit};
 use crate::reply::success;
 use crate::server::{Connection, Protocol};
 use crate::stream::{self, Unparsed};
 use crate::value_size::{header, padded, parse_header};
+use crate::{json_lines, transcript};
 pub(crate) use config::NatsClient;
 
 /// The error code of a stream that does not exist.
@@ -367,6 +367,7 @@ impl NatsConnection {
     async fn request(&mut self, subject: &str, content: &str) -> Result<Message, Attempt> {
         self.requests += 1;
         let inbox = format!("{}.{}", self.inbox.as_deref().unwrap_or_default(), self.requests);
+        transcript::sent(|| format!("PUB {subject} {content}"));
         self.send(&format!("PUB {subject} {inbox} {}\r\n{content}\r\n", content.len())).await?;
         loop {
             match self.receive().await? {

@@ -23,6 +23,7 @@ use crate::reply::{success, wrong_file};
 use crate::server::{Connection, Protocol};
 use crate::shared_state::{Seen, SharedState};
 use crate::stream::{self, CHUNK};
+use crate::transcript;
 pub(crate) use config::PostgresClient;
 use config::{PostgresRequest, Statement, Transaction};
 use error::{ServerError, unreplicated_commit};
@@ -111,6 +112,7 @@ impl Postgres {
         request: &Body,
     ) -> Result<Attempt, Attempt> {
         let Statement { sql, expect, known, field, shape, place } = statement;
+        transcript::defined_at(place);
         connection.may_have_effect = true;
         let value = |name: &str| request.get(name).cloned().unwrap_or_default();
         let result = match connection.execute(*shape, |out| wire::statement(sql, value, out)).await? {
@@ -160,6 +162,7 @@ impl Postgres {
             else {
                 return Err(format!("the system file has no micro-op {}", micro_op[0]).into());
             };
+            transcript::defined_at(place);
             let value = |name: &str| match name {
                 "key" => micro_op[1].clone(),
                 "value" => micro_op[2].clone(),
@@ -219,6 +222,7 @@ impl Postgres {
 impl PostgresConnection {
     /// Executes a statement.
     async fn query(&mut self, sql: &str) -> Result<Result<QueryResult, ServerError>, Attempt> {
+        transcript::sent(|| sql.to_owned());
         self.execute(Shape::Value, |out| frontend::query(sql, out)).await
     }
 
@@ -230,7 +234,12 @@ impl PostgresConnection {
     ) -> Result<Result<QueryResult, ServerError>, Attempt> {
         self.state = None;
         self.send(encode).await?;
-        self.result(shape).await
+        let result = self.result(shape).await?;
+        transcript::received(|| match &result {
+            Ok(result) => result.summary(),
+            Err(error) => format!("{}: {}", error.severity, error.text),
+        });
+        Ok(result)
     }
 
     async fn send(&mut self, encode: impl FnOnce(&mut BytesMut) -> io::Result<()>) -> Result<(), String> {

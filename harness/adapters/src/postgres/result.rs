@@ -81,6 +81,14 @@ impl QueryResult {
         tag.clone_into(&mut self.tag);
     }
 
+    /// The command tag and the first row, such as `SELECT 1 [7]`.
+    pub(super) fn summary(&self) -> String {
+        if self.row.is_empty() {
+            return self.tag.clone();
+        }
+        format!("{} {}", self.tag, Value::from(self.row.clone()))
+    }
+
     pub(super) fn into_value(self) -> Value {
         let first = self.row.into_iter().next().unwrap_or_default();
         if self.shape != Shape::List || first.is_array() || first.is_null() {

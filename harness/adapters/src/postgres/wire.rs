@@ -12,6 +12,7 @@ use rashomon_core::Value;
 use rashomon_user_text::{Template, plain};
 
 use crate::reply::{with_numbers, without_text};
+use crate::transcript;
 
 /// The type `boolean`.
 const BOOLEAN: Oid = 16;
@@ -38,6 +39,7 @@ const ARRAYS: [(Oid, Oid); 13] = [
 /// Writes the messages that execute a statement. Each placeholder is a parameter of its own, whose type the
 /// server infers.
 pub(super) fn statement(sql: &Template, value: impl Fn(&str) -> Value, out: &mut BytesMut) -> io::Result<()> {
+    transcript::sent(|| sql.expand(|name| literal(&value(name))));
     let mut parameters = Vec::new();
     let text = sql.expand(|name| {
         parameters.push(value(name));

@@ -10,11 +10,11 @@ use rashomon_core::client::Attempt;
 use rashomon_core::rpc::{Body, ErrorCode, RpcError};
 use tokio::net::TcpStream;
 
-use crate::SharedState;
 use crate::limits::{MAX_REDIS_DEPTH, MAX_REPLY, ReplyLimit};
 use crate::reply::{success, with_numbers, without_text};
 use crate::server::{Connection, Protocol};
 use crate::stream::{self, Unparsed};
+use crate::{SharedState, transcript};
 pub(crate) use config::RedisClient;
 
 /// Prefixes of errors that a node sends before it executes anything. Another node may accept the request.
@@ -88,6 +88,8 @@ impl Protocol for Redis {
             connection.needs_login = false;
         }
         let words: Vec<String> = expressed.command.iter().map(|word| word.of_request(request)).collect();
+        transcript::defined_at(&expressed.place);
+        transcript::sent(|| words.join(" "));
         let value = match connection.execute(&words).await? {
             Resp::Value(value) => value,
             Resp::Error(text) => return Ok(classify(text, &self.client.fail)?),

@@ -6,6 +6,7 @@
 
 pub(crate) mod config;
 mod sessions;
+mod text;
 
 use rashomon_core::Value;
 use rashomon_core::client::Attempt;
@@ -17,7 +18,7 @@ use crate::limits::MAX_REPLY;
 use crate::reply::{success, without_text};
 use crate::server::{Connection, Protocol};
 use crate::shared_state::SharedState;
-use crate::stream;
+use crate::{stream, transcript};
 pub(crate) use config::ZooKeeperClient;
 use config::ZooKeeperRead;
 pub(crate) use sessions::Sessions;
@@ -52,7 +53,10 @@ const CREATE: i32 = 1;
 const DELETE: i32 = 2;
 const GET_DATA: i32 = 4;
 const SET_DATA: i32 = 5;
+const GET_CHILDREN: i32 = 8;
 const SYNC: i32 = 9;
+const SET_WATCHES: i32 = 101;
+const CLOSE_SESSION: i32 = -11;
 
 /// The flags of a znode that stays until it is deleted.
 const PERSISTENT: i32 = 0;
@@ -272,6 +276,7 @@ impl ZooKeeperConnection {
 
     async fn call(&mut self, kind: i32, body: Frame) -> Result<Reply, String> {
         self.xid = self.xid.wrapping_add(1).max(1);
+        transcript::sent(|| text::request(kind, &body));
         let mut request = Frame::default().int(self.xid).int(kind);
         request.0.extend(body.0);
         self.send(&request).await?;
@@ -284,7 +289,9 @@ impl ZooKeeperConnection {
                 self.events.push(reply.text()? + if kind == CHILDREN_CHANGED { "/" } else { "" });
             }
             if xid == self.xid {
-                return Ok(Reply { zxid, error, body: reply.0.to_vec() });
+                let reply = Reply { zxid, error, body: reply.0.to_vec() };
+                transcript::received(|| text::reply(kind, &reply));
+                return Ok(reply);
             }
         }
     }

@@ -15,8 +15,8 @@ use rashomon_core::rpc::{Body, ErrorCode, RpcError};
 use serde_json::json;
 
 use super::{
-    CREATE, Credentials, DELETE, Frame, GET_DATA, NO_NODE, NODE_EXISTS, PERSISTENT, Reader, Reply, SET_DATA,
-    SYNC, ZooKeeper, ZooKeeperConnection, create,
+    CLOSE_SESSION, CREATE, Credentials, DELETE, Frame, GET_CHILDREN, GET_DATA, NO_NODE, NODE_EXISTS,
+    PERSISTENT, Reader, Reply, SET_DATA, SET_WATCHES, SYNC, ZooKeeper, ZooKeeperConnection, create,
 };
 use crate::reply::{success, without_text};
 use crate::server::{Endpoint, NewSocket, PendingAttempt, Server, has_nothing_to_read};
@@ -26,11 +26,6 @@ use crate::timeout::{TimeLeft, within};
 const TIMEOUT: i32 = 2000;
 /// Maximum number of connections that sessions keep. Those of abandoned sessions are closed first.
 const MAX_CONNECTIONS: usize = 256;
-
-/// Types of requests.
-const GET_CHILDREN: i32 = 8;
-const SET_WATCHES: i32 = 101;
-const CLOSE_SESSION: i32 = -11;
 
 /// The flags of a candidate's znode.
 const EPHEMERAL_SEQUENTIAL: i32 = 3;

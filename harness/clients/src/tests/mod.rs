@@ -211,6 +211,25 @@ fn refused_and_then_served_is_ok() {
 }
 
 #[test]
+fn the_last_exchange_is_that_of_the_last_attempt_that_was_sent() {
+    let (address, thread) = serve(vec![|mut stream, _, id| {
+        send(&mut stream, &json!({"type": "error", "code": 11, "text": "later", "in_reply_to": id}));
+    }]);
+    let mut clients = TestClients::new(&[address, unused_address()], true);
+    clients.call(1);
+    thread.join().unwrap();
+    let exchange = clients.clients.last_exchange(1).unwrap();
+    assert!(
+        exchange.request.contains(r#""key":"a b""#) && !exchange.request.contains("not sent"),
+        "{exchange:?}"
+    );
+
+    clients.call(1);
+    let exchange = clients.clients.last_exchange(1).unwrap();
+    assert!(exchange.request.ends_with("(not sent)") && exchange.reply.is_none(), "{exchange:?}");
+}
+
+#[test]
 fn an_end_of_stream_leaves_the_outcome_unknown() {
     info(&outcome(|stream, reader, _| drop((stream, reader))), "end of stream");
 }

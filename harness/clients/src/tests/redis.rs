@@ -40,8 +40,12 @@ fn outcome_with(expect: &str, request: &Value, command: &str, reply: &'static st
     ));
     let addresses = BTreeMap::from([(NodeId(1), Ipv4Addr::LOCALHOST)]);
     let server = of_program(&program.unwrap(), &addresses).unwrap();
-    let outcome = TestClients::patient(vec![server]).request(1, request);
+    let mut clients = TestClients::patient(vec![server]);
+    let outcome = clients.request(1, request);
     assert_eq!(thread.join().unwrap(), command);
+    let exchange = clients.clients.last_exchange(1).unwrap();
+    assert!(exchange.request.split(' ').all(|word| command.contains(word)), "{exchange:?}");
+    assert!(exchange.reply.is_none_or(|shown| shown == reply.trim().replace("\r\n", " ")));
     outcome
 }
 

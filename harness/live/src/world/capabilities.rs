@@ -6,7 +6,7 @@ use std::time::Duration;
 use rashomon_backends::{Node, RESTART_DELAY};
 use rashomon_core::switch::LinkCounts;
 use rashomon_core::{
-    Background, Breakpoint, Breakpoints, Connections, Diagnostics, Event, FaultId, FaultKind,
+    Background, Breakpoint, Breakpoints, Connections, Diagnostics, Event, Exchange, FaultId, FaultKind,
     Instrumentation, Link, NodeId, Point, Reason, SilentConnection, Supervision, TestCommand, TestFailure,
     Usage, UserTests, World, WorldError, excerpt,
 };
@@ -150,6 +150,12 @@ impl Diagnostics for LiveWorld {
             Some(pid) => node.is_starting() && !may_listen(pid),
             None => matches!(node.lifecycle.state(), ProcessState::Crashed(_)) && node.was_stuck_in_start,
         }
+    }
+
+    fn last_exchange(&self, process: u64) -> Option<Exchange> {
+        let mut exchange = self.clients.pool.last_exchange(process)?;
+        exchange.place = exchange.place.or_else(|| self.config.program.as_ref()?.client_place.clone());
+        Some(exchange)
     }
 }
 

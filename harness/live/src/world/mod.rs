@@ -246,6 +246,7 @@ impl World for LiveWorld {
 
     fn end_warm_up(&mut self) -> Result<(), WorldError> {
         self.clients.shared.end_warm_up();
+        self.clients.pool.end_warm_up();
         self.network.end_warm_up();
         self.backends.iter_mut().try_for_each(|backend| backend.end_warm_up(&self.nodes))
     }

@@ -1,10 +1,10 @@
 //! The requests of clients that wait for a reply.
 
 use std::collections::BTreeMap;
-use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, OnceLock};
 
-use rashomon_adapters::{ReplyLimit, TimeLeft, within};
+use rashomon_adapters::{ReplyLimit, TimeLeft, transcript, within};
 use rashomon_core::client::Attempt;
 use rashomon_core::rpc::{Body, ErrorCode, parse_reply};
 use rashomon_core::{NodeId, Value};
@@ -24,6 +24,8 @@ pub(super) struct Call {
     reply: oneshot::Sender<Attempt>,
     /// Whether the client has skipped a message that has the type of its reply, but no `in_reply_to`.
     has_unlabelled_reply: Arc<AtomicBool>,
+    /// Gets the body of the reply as it was written, if the attempt has a transcript.
+    raw_reply: Option<Arc<OnceLock<String>>>,
 }
 
 /// A request, as its client holds it.
@@ -31,14 +33,21 @@ pub(super) struct Call {
 pub struct PendingReply {
     reply: oneshot::Receiver<Attempt>,
     has_unlabelled_reply: Arc<AtomicBool>,
+    raw_reply: Option<Arc<OnceLock<String>>>,
 }
 
 impl Call {
     pub(super) fn new(process: u64, node: NodeId, request: Body) -> (Call, PendingReply) {
         let (sender, reply) = oneshot::channel();
         let has_unlabelled_reply = Arc::<AtomicBool>::default();
-        let pending = PendingReply { reply, has_unlabelled_reply: Arc::clone(&has_unlabelled_reply) };
-        (Call { process, node, request, reply: sender, has_unlabelled_reply }, pending)
+        transcript::sent(|| Value::Object(request.clone()).to_string());
+        let raw_reply = transcript::is_recorded().then(Arc::default);
+        let pending = PendingReply {
+            reply,
+            has_unlabelled_reply: Arc::clone(&has_unlabelled_reply),
+            raw_reply: raw_reply.clone(),
+        };
+        (Call { process, node, request, reply: sender, has_unlabelled_reply, raw_reply }, pending)
     }
 
     pub(super) fn end(self, attempt: Attempt) {
@@ -50,7 +59,11 @@ impl Call {
 impl PendingReply {
     /// Waits for the result of the attempt, at most until its time is up.
     pub async fn result(self, time_left: TimeLeft<'_>) -> Attempt {
-        match within(time_left, self.reply).await {
+        let result = within(time_left, self.reply).await;
+        if let Some(raw) = self.raw_reply.as_deref().and_then(OnceLock::get) {
+            transcript::received(|| raw.clone());
+        }
+        match result {
             Some(Ok(attempt)) => attempt,
             Some(Err(_)) => Attempt::Indeterminate("the process ended".to_owned()),
             None if self.has_unlabelled_reply.load(Ordering::Relaxed) => Attempt::Malformed(
@@ -100,6 +113,9 @@ impl Calls {
                 call.has_unlabelled_reply.store(true, Ordering::Relaxed);
             }
             return Ok(());
+        }
+        if let Some(raw) = &call.raw_reply {
+            raw.get_or_init(|| message.body.get().to_owned());
         }
         let attempt = match message.body() {
             Ok(mut body) => {

@@ -93,7 +93,7 @@ fn parse_variant(
     {
         return Err(listed.error(format!("{name} needs `settle`: {meaning}")));
     }
-    let Client { timeout, protocol: client, missing, value_size } =
+    let Client { timeout, protocol: client, place: client_place, missing, value_size } =
         Client::read(&mut file, listed.as_ref(), &workloads, &custom, known)?;
     let roles = roles::read(
         &mut file,
@@ -151,6 +151,7 @@ fn parse_variant(
         setup,
         setup_timeout,
         client,
+        client_place,
     };
     let read_known = |field: &Field| known::KnownTable::read_all(field, &program);
     program.known = file.read("known", read_known)?.unwrap_or_default();
@@ -262,6 +263,7 @@ fn usual_durability(client: &ClientProtocol) -> Durable {
 struct Client {
     timeout: Duration,
     protocol: ClientProtocol,
+    place: Option<String>,
     /// The error to report if the client program is not installed.
     missing: Option<ProgramError>,
     value_size: Option<(ValueSize, ProgramError)>,
@@ -279,6 +281,7 @@ impl Client {
             return Ok(Client {
                 timeout: Duration::ZERO,
                 protocol: ClientProtocol::None,
+                place: None,
                 missing: None,
                 value_size: None,
             });
@@ -292,7 +295,7 @@ impl Client {
             let wrong = |reason| listed.unwrap_or(&field).error(format!("`{name}`: {reason}"));
             requests.iter().try_for_each(|example| protocol.expresses(example)).map_err(wrong)?;
         }
-        Ok(Client { timeout, protocol, missing, value_size })
+        Ok(Client { timeout, protocol, place: Some(field.place()), missing, value_size })
     }
 }
 

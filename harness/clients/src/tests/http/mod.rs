@@ -390,6 +390,24 @@ const TOKEN: &str =
     "login = { post = '/login', token = '/jwt' }\nheaders.authorization = 'Bearer {login.token}'";
 
 #[test]
+fn the_last_exchange_is_kept_until_the_warm_up_ends_and_has_no_login() {
+    let lines = r#"login = { post = "/login", json = { user = "a" }, token = "/token" }"#;
+    let (mut clients, thread) = scripted(lines, &[reply(200, r#"{"token":"t"}"#), reply(404, "no\nroute")]);
+    clients.call(1);
+    thread.join().unwrap();
+    clients.clients.end_session(1);
+    let exchange = clients.clients.last_exchange(1).unwrap();
+    assert!(
+        exchange.request.contains(" http://127.0.0.1:") && !exchange.request.contains("login"),
+        "{exchange:?}"
+    );
+    assert_eq!(exchange.reply.as_deref(), Some("404 no route"));
+    assert!(exchange.place.unwrap().ends_with("`write`"));
+    clients.clients.end_warm_up();
+    assert_eq!(clients.clients.last_exchange(1), None);
+}
+
+#[test]
 fn a_refused_token_is_renewed_but_its_request_is_not_repeated() {
     let token = |text| reply(200, &json!({"jwt": text}).to_string());
     let replies = [
