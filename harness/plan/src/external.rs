@@ -23,6 +23,10 @@ pub struct ProgramInfo {
     pub(crate) defaults: Defaults,
     /// The container images that the program uses.
     pub images: Vec<UsedImage>,
+    /// Whether a file of the user's lists its workloads itself.
+    pub(crate) lists_workloads: bool,
+    /// Whether the file defines the request `delete` of registers.
+    pub(crate) defines_delete: bool,
     /// Why its clients cannot delete a register, if they cannot.
     pub(crate) delete_obstacle: Option<String>,
     /// Whether its `cas` could mistake a register that was deleted and written again for the old one.

@@ -23,6 +23,8 @@ const CLIENTS_PER_NODE: usize = 2;
 /// A test of a program has at least this many clients by default. Some anomalies need three or four
 /// transactions at once, and those must also meet on a key.
 const MIN_CLIENTS: usize = 10;
+/// The default percentage of deletes among the changes, if a system file defines that request.
+const DEFAULT_DELETES: u64 = 10;
 
 /// How a run of a black box changes its mix.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
@@ -117,8 +119,7 @@ fn wrong_option(origin: &Origin, name: &str, reason: String) -> PlanError {
     origin.error_at(&format!("--set workload.{name}"), name, reason)
 }
 
-/// Refuses the default of an option that does not exist, or that is out of range. A variant may inherit a
-/// default that none of its own workloads has.
+/// Refuses the default of an option that does not exist, or that is out of range.
 pub(super) fn check_defaults(options: &Map<String, Value>) -> Result<(), String> {
     for (name, value) in options {
         let option = MixOption::ALL.into_iter().find(|option| option.name() == name);
@@ -133,6 +134,9 @@ pub(super) fn resolve(layers: &Layers, system: &System, workload: &str) -> Resul
     let is_experiment =
         layers.iter().any(|layer| layer.fields.measure.is_some_and(|measure| measure.experiment));
     let mut mix = Mix::default();
+    if !is_experiment && has_default_deletes(layers, system, workload) {
+        mix = mix.with(MixOption::Deletes, DEFAULT_DELETES);
+    }
     for (name, Sourced { value, origin }) in layers.table(|fields| &fields.workload_options) {
         if origin.is_command() || has_option(system, workload, name) {
             let (option, value) =
@@ -148,6 +152,14 @@ pub(super) fn resolve(layers: &Layers, system: &System, workload: &str) -> Resul
         }
     }
     Ok(mix)
+}
+
+/// Whether a workload gets deletes without being asked. The stored plan of a run says itself if it had any.
+fn has_default_deletes(layers: &Layers, system: &System, workload: &str) -> bool {
+    system.declared.defines_delete
+        && has_option(system, workload, MixOption::Deletes.name())
+        && check_deletes(system, workload).is_ok()
+        && layers.iter().all(|layer| layer.fields.command.is_none())
 }
 
 /// Refuses deletes for a system that cannot get them in this workload.

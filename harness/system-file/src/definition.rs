@@ -39,6 +39,8 @@ pub struct PlanDefault {
     pub value: Value,
     /// Its file and line.
     pub place: ProgramError,
+    /// Whether it stands in a file of the user's, and not in a built-in one.
+    pub is_from_user: bool,
 }
 
 /// The faults that a program's acknowledged writes survive: the key `durable`.
@@ -54,6 +56,7 @@ pub enum Durable {
 
 /// A valid system file.
 #[derive(Clone, Debug)]
+#[expect(clippy::struct_excessive_bools, reason = "they are independent of each other")]
 pub struct Program {
     /// The system's name.
     pub name: String,
@@ -63,6 +66,10 @@ pub struct Program {
     pub nodes: u16,
     /// The workloads that it can serve, the default first. Clients can send all their requests.
     pub workloads: Vec<String>,
+    /// Whether the file is the user's and lists these workloads itself, so that a test runs each of them.
+    pub lists_workloads: bool,
+    /// Whether the file gives its clients a request that deletes a register, so that runs send it by default.
+    pub defines_delete: bool,
     /// The faults that its acknowledged writes survive.
     pub durable: Durable,
     /// Whether a lock may end with the process of the node that granted it.

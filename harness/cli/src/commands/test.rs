@@ -1,18 +1,18 @@
 //! `rashomon test`: runs a plan against real processes.
 
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use clap::Args;
 use rashomon_core::{FabricKind, Shown};
 use rashomon_plan::{Environment, Mode, Plan, PlanError};
-use rashomon_results::{Case, CommandLine, Note, NoteKind, Status, counted};
-use rashomon_run::{FinishedRun, RunError};
+use rashomon_results::{Case, CommandLine, Note, NoteKind, RunFolder, Status, StoreError, Suite, counted};
+use rashomon_run::{FinishedRun, RunError, TimeBudget};
 use rashomon_search::sweep::{Stop, Sweep, Turn, seed_name};
 
 use crate::driver::Driver;
-use crate::exit::{CommandError, Exit};
+use crate::exit::{CommandError, Exit, fail};
 use crate::input::flags::{BudgetArguments, PlanArguments, ShardArguments};
 use crate::kubernetes::KubernetesArguments;
 use crate::output::flags::OutputArguments;
@@ -20,9 +20,11 @@ use crate::output::progress;
 use crate::output::results::{
     Highlights, Unfinished, conclude_since, conclude_suite, print, sort_by_finding,
 };
-use crate::selection::{Selection, SeriesFlags, SuiteArguments, Verb};
+use crate::selection::{Member, Selection, SeriesFlags, SuiteArguments, Verb};
 
 /// Run a system as real processes under faults, and check what its clients saw.
+///
+/// Each workload that your system file lists gets a run of its own, and all get one verdict.
 #[derive(Debug, Args)]
 #[command(after_help = "\
 Three flags say what a violation ends. They can be combined, since each applies to another level:
@@ -136,7 +138,6 @@ pub(crate) fn run(arguments: &TestArguments) -> Result<Exit, CommandError> {
         own,
     })?;
     for plan in selection.plans() {
-        budget.check_run(plan).map_err(|reason| CommandError::usage(&reason))?;
         if arguments.pcap && plan.fabric != FabricKind::Tun {
             return Err(CommandError::usage(&"--pcap needs packets, which only `--fabric tun` has"));
         }
@@ -157,13 +158,16 @@ pub(crate) fn run(arguments: &TestArguments) -> Result<Exit, CommandError> {
     driver.shared.keep_going = arguments.keep_going;
     driver.shared.selects_trials = true;
     driver.shared.budget = budget;
-    let test = Test { arguments, selection, driver };
-    let Test { selection, driver, .. } = &test;
-    if selection.runs() == Some(1)
+    let is_single_run = selection.runs() == Some(1)
         && arguments.seeds.is_none()
         && !arguments.budget.is_set()
-        && !selection.is_several()
-    {
+        && !selection.is_several();
+    // A suite has this note itself.
+    driver.shared.notes.extend(selection.untested_workloads().filter(|_| is_single_run));
+    let test = Test { arguments, selection, driver };
+    test.check_budget().map_err(|reason| CommandError::usage(&reason))?;
+    let Test { selection, driver, .. } = &test;
+    if is_single_run {
         let plan = &selection.members[0].first;
         // The lines of nodes and of the network would break up the live view.
         let observer = if arguments.shown == Shown::default() { progress::observer } else { progress::log };
@@ -184,15 +188,22 @@ struct Test<'a> {
 
 impl Test<'_> {
     /// The command that repeats one run. That run adds the flags for its own trials.
-    fn command(&self, system: usize, plan: &Plan) -> CommandLine {
+    fn command(&self, member: usize, plan: &Plan) -> CommandLine {
         let Test { arguments, selection, .. } = self;
         let is_full = arguments.full_length || selection.expected(plan).is_some();
-        selection.members[system].command(&selection.flags, plan).with_switch("--full-length", is_full)
+        selection.members[member].command(&selection.flags, plan).with_switch("--full-length", is_full)
+    }
+
+    /// The member that a run belongs to. The series takes each member for a system.
+    fn member(&self, turn: Turn) -> &Member {
+        &self.selection.members[turn.system]
     }
 
     /// The name of a run among those of its system.
     fn name(&self, turn: Turn) -> String {
-        let (seeds, name) = (self.selection.members[turn.system].seeds, seed_name(turn.seed));
+        let member @ Member { seeds, .. } = self.member(turn);
+        let name =
+            member.workload().map_or_default(|workload| format!("{workload} ")) + &seed_name(turn.seed);
         if !seeds.repeats || seeds.count == Some(1) {
             return name;
         }
@@ -203,22 +214,53 @@ impl Test<'_> {
         )
     }
 
-    /// Executes the runs that fit into the budget.
+    /// The time for the first run of a member. If several workloads run, each gets an equal share of what is
+    /// left, since the trials of one run could fill the whole budget.
+    fn budget_of_first_run(&self, member: usize) -> TimeBudget {
+        let Test { selection, driver, .. } = self;
+        let waiting = selection.members[member..].iter().filter(|member| member.seeds.runs() != Some(0));
+        let turns = u32::try_from(waiting.count().div_ceil(driver.jobs())).unwrap_or(u32::MAX);
+        match driver.shared.budget.left() {
+            Some(left) if turns > 1 && selection.has_several_workloads() => TimeBudget::start(left / turns),
+            Some(_) | None => driver.shared.budget.clone(),
+        }
+    }
+
+    /// Refuses a budget that is too short for the first run of some member.
+    fn check_budget(&self) -> Result<(), String> {
+        let (selection, share) = (&self.selection, self.budget_of_first_run(0));
+        let each = format!(", for each of {} workloads", selection.members.len());
+        let each = if selection.has_several_workloads() { &each } else { "" };
+        selection.plans().try_for_each(|plan| share.check_run(plan)).map_err(|reason| reason + each)
+    }
+
+    /// Whether a system gets no further run, of any workload.
+    fn has_ended(&self, results: &Results) -> bool {
+        results.usage.is_some() || self.arguments.until_failure && results.highlights.example.is_some()
+    }
+
+    /// Executes the runs that fit into the budget. Returns the results of each system.
     fn execute(&self) -> Vec<(Sweep, Results)> {
         let Test { arguments, selection, driver } = self;
         let view = progress::SuiteView::start("runs", selection.runs(), arguments.budget.budget);
-        let all: Vec<Mutex<Results>> = selection.members.iter().map(|_| Mutex::default()).collect();
+        let systems = || selection.members.chunk_by(|one, next| one.system == next.system);
+        let all: Vec<Mutex<Results>> = systems().map(|_| Mutex::default()).collect();
+        let results_of = |turn: Turn| lock(&all[self.member(turn).system]);
         let begin = |turn: Turn| {
-            let plan = selection.members[turn.system].plan(&selection.flags, turn);
-            let results = &mut lock(&all[turn.system]);
+            let plan = self.member(turn).plan(&selection.flags, turn);
+            let results = &mut results_of(turn);
             let plan = plan.map_err(|error| results.wrong_plan = Some(error)).ok()?;
             let is_needed = turn.number == 0 && !selection.is_several();
-            (is_needed || driver.shared.budget.fits_run(&plan, results.overhead)).then_some(plan)
+            let has_time = is_needed || driver.shared.budget.fits_run(&plan, results.overhead);
+            (has_time && !self.has_ended(results)).then_some(plan)
         };
-        let case_name = |turn: Turn| selection.case_name(turn.system, &self.name(turn));
+        let case_name = |turn: Turn| selection.case_name(self.member(turn).system, &self.name(turn));
         let execute = |turn: Turn, plan: Plan| {
             let mut observer = view.observer(&case_name(turn), &plan, driver.jobs());
-            let settings = driver.settings(&plan, &self.command(turn.system, &plan));
+            let mut settings = driver.settings(&plan, &self.command(turn.system, &plan));
+            if turn.number == 0 {
+                settings.budget = self.budget_of_first_run(turn.system);
+            }
             (selection.run_live(&plan, settings, observer.as_mut(), &driver.interrupted), plan)
         };
         let stop = if arguments.until_failure { Stop::AtViolation } else { Stop::Never };
@@ -233,11 +275,19 @@ impl Test<'_> {
                     Err(error) if selection.is_several() => view.print(format!("{name}: {error}")),
                     Err(_) => {}
                 }
-                self.record(sweep, &mut lock(&all[turn.system]), turn, &plan, outcome);
+                self.record(sweep, &mut results_of(turn), turn, &plan, outcome);
                 view.count_case();
             });
         view.finish();
-        sweeps.into_iter().zip(all.iter().map(|results| std::mem::take(&mut *lock(results)))).collect()
+        let mut sweeps = sweeps.into_iter();
+        let of_system = |(members, results): (&[Member], &Mutex<Results>)| {
+            let results = std::mem::take(&mut *lock(results));
+            let mut sweep =
+                sweeps.by_ref().take(members.len()).reduce(Sweep::join).expect("a system has a member");
+            sweep.is_over |= self.has_ended(&results);
+            (sweep, results)
+        };
+        systems().zip(&all).map(of_system).collect()
     }
 
     fn record(
@@ -262,10 +312,8 @@ impl Test<'_> {
                     && (sweep.cases.is_empty() || error.is_lasting() || self.selection.is_several()) =>
             {
                 sweep.is_over |= sweep.cases.is_empty() || error.is_lasting();
-                // The error must not hide a violation of an earlier seed.
-                if self.selection.is_several()
-                    || sweep.cases.iter().any(|case| case.status == Status::Invalid)
-                {
+                // The error must not hide a violation of an earlier seed or workload.
+                if self.selection.is_several() || results.highlights.example.is_some() {
                     let command = self.command(turn.system, plan);
                     sweep.cases.push(self.driver.not_started(name, plan, &command, error.to_string()));
                 } else {
@@ -291,6 +339,10 @@ impl Test<'_> {
             }
             let mut part = sweep.into_suite("test", selection.info(system, driver), arguments.shard.shard);
             part.notes = results.highlights.notes;
+            // A run may have exceeded only its share of the budget.
+            part.notes.retain(|note| {
+                note.kind != NoteKind::Budget || driver.shared.budget.seconds_over().is_some()
+            });
             parts.push(part);
             examples.extend(results.highlights.example);
         }
@@ -300,9 +352,23 @@ impl Test<'_> {
             let text = format!("tried {tries} without a violation; a rare failure may need more tries");
             suite.notes.insert(0, Note::new(NoteKind::Scope, text));
         }
+        suite.notes.extend(selection.untested_workloads());
         sort_by_finding(&suite, &mut examples, |run| run);
+        if let Err(error) = link_worst_run(&suite, examples.first()) {
+            failed = fail(Exit::Harness, &error);
+        }
         Ok(conclude_suite(&suite, Some(unfinished), examples.first(), &arguments.output).max(failed))
     }
+}
+
+/// Points `latest` to the run whose violation is shown, or else to the first one without a verdict.
+fn link_worst_run(suite: &Suite, example: Option<&FinishedRun>) -> Result<(), StoreError> {
+    if let Some(run) = example {
+        return run.folder.make_latest();
+    }
+    let mut unknown = suite.cases.iter().filter(|case| case.status == Status::Unknown);
+    let run = unknown.find_map(|case| case.info.run.as_deref());
+    run.map_or(Ok(()), |run| RunFolder::open(Path::new(run))?.make_latest())
 }
 
 fn lock(results: &Mutex<Results>) -> MutexGuard<'_, Results> {

@@ -1,4 +1,4 @@
-//! The runs of one system: their seeds, their plans, and the commands that repeat them.
+//! The runs of one system, or of one of its workloads: their seeds, their plans, and the commands that repeat them.
 
 use std::path::Path;
 
@@ -7,7 +7,7 @@ use rashomon_plan::{Environment, Mode, Plan, PlanError, Request, Schedule};
 use rashomon_results::{CommandLine, Shard, counted};
 use rashomon_search::sweep::{Seeds, Turn, workload_order};
 
-use super::SuiteArguments;
+use super::{SuiteArguments, workloads};
 use crate::input::flags::{BudgetArguments, PlanArguments};
 use crate::input::plan;
 
@@ -55,6 +55,22 @@ impl SeriesFlags<'_> {
         self.seeds.is_some() || self.budget.is_set() && self.times.is_none()
     }
 
+    /// Reads the request of a system, and chooses its seeds.
+    fn read(&self, flags: &PlanArguments, shard: Shard) -> Result<(Request, Seeds), PlanError> {
+        let request = plan::read(flags, self.replay, self.verb.environment(), self.mode)?;
+        let first = request.seed().unwrap_or_else(|| match self.verb {
+            Verb::Explore => shard.align(plan::fresh_seed()),
+            _ if self.has_many_seeds() => 0,
+            _ => plan::fresh_seed(),
+        });
+        Ok((request, self.seeds_from(first, shard)))
+    }
+
+    fn seeds_from(&self, first: u64, shard: Shard) -> Seeds {
+        let count = self.times.or(self.seeds).or((!self.budget.is_set()).then_some(1));
+        Seeds { first, count, shard, repeats: self.times.is_some() }
+    }
+
     /// Completes the command of one run to that of all.
     pub(super) fn of_all_runs(&self, command: CommandLine) -> CommandLine {
         let length = CommandLine::default().with_each("--times", self.times);
@@ -66,10 +82,14 @@ impl SeriesFlags<'_> {
     }
 }
 
-/// A system that runs.
+/// A system that runs. If `test` runs several workloads of a system, each is a member.
 pub(crate) struct Member {
-    /// The flags of a command with only this system.
+    /// The position of the system in its selection.
+    pub(crate) system: usize,
+    /// The flags of a command with only this member.
     pub(crate) flags: PlanArguments,
+    /// The flags of a command with all workloads of the system, if several of them run.
+    flags_of_system: Option<PlanArguments>,
     /// `None` for a schedule, which has only one plan.
     pub(crate) request: Option<Request>,
     pub(crate) seeds: Seeds,
@@ -79,31 +99,64 @@ pub(crate) struct Member {
 }
 
 impl Member {
+    /// The members of one system. There is at least one.
+    pub(super) fn all(
+        series: &SeriesFlags<'_>,
+        flags: PlanArguments,
+        shard: Shard,
+    ) -> Result<Vec<Member>, PlanError> {
+        if series.verb != Verb::Test {
+            return Ok(vec![Member::new(series, flags, shard)?]);
+        }
+        if let Some(schedule) = plan::read_schedule(&flags, series.seeds.is_some())? {
+            let first = select_trials(scheduled(&schedule, &flags)?, series.only)?;
+            let seeds = Seeds { repeats: true, ..series.seeds_from(first.seed.0, shard) };
+            let asked = first.clone();
+            return Ok(vec![Member {
+                system: 0,
+                flags,
+                flags_of_system: None,
+                request: None,
+                seeds,
+                asked,
+                first,
+            }]);
+        }
+        let (request, seeds) = series.read(&flags, shard)?;
+        let requests = request.for_each_workload();
+        if requests.is_empty() {
+            return Ok(vec![Member::of_request(series, flags, request, seeds)?]);
+        }
+        let member = |(position, request): (usize, Request)| {
+            let own = workloads::flags_for(&request, &flags);
+            let workload = own.fields.workload.clone().unwrap_or_default();
+            let seeds = Seeds { shard: shard.of_system(position), ..seeds };
+            match Member::of_request(series, own, request, seeds) {
+                Ok(member) => Ok(Member { flags_of_system: Some(flags.clone()), ..member }),
+                Err(error) if position == 0 => Err(error),
+                Err(error) => Err(workloads::blame(error, &workload)),
+            }
+        };
+        requests.into_iter().enumerate().map(member).collect()
+    }
+
+    /// A system whose runs get their workloads from their seeds.
     pub(crate) fn new(
         series: &SeriesFlags<'_>,
         flags: PlanArguments,
         shard: Shard,
     ) -> Result<Member, PlanError> {
-        let count = series.times.or(series.seeds).or((!series.budget.is_set()).then_some(1));
-        let seeds = |first, repeats| Seeds { first, count, shard, repeats };
-        if series.verb == Verb::Test
-            && let Some(schedule) = plan::read_schedule(&flags, series.seeds.is_some())?
-        {
-            let first = select_trials(scheduled(&schedule, &flags)?, series.only)?;
-            return Ok(Member {
-                flags,
-                request: None,
-                seeds: seeds(first.seed.0, true),
-                asked: first.clone(),
-                first,
-            });
-        }
-        let request = plan::read(&flags, series.replay, series.verb.environment(), series.mode)?;
-        let seed = request.seed().unwrap_or_else(|| match series.verb {
-            Verb::Explore => shard.align(plan::fresh_seed()),
-            _ if series.has_many_seeds() => 0,
-            _ => plan::fresh_seed(),
-        });
+        let (request, seeds) = series.read(&flags, shard)?;
+        Member::of_request(series, flags, request, seeds)
+    }
+
+    fn of_request(
+        series: &SeriesFlags<'_>,
+        flags: PlanArguments,
+        request: Request,
+        seeds: Seeds,
+    ) -> Result<Member, PlanError> {
+        let seed = seeds.first;
         let asked = request.clone().in_mode(Mode::Test).resolve(seed)?;
         // An error in this plan is an error for every seed.
         let first = match series.verb {
@@ -112,7 +165,17 @@ impl Member {
             Verb::Sim => request.resolve(seed)?,
         };
         let asked = if series.verb == Verb::Test { first.clone() } else { asked };
-        Ok(Member { flags, request: Some(request), seeds: seeds(seed, series.times.is_some()), asked, first })
+        Ok(Member { system: 0, flags, flags_of_system: None, request: Some(request), seeds, asked, first })
+    }
+
+    /// This member, for the system at this position.
+    pub(super) fn of(self, system: usize) -> Member {
+        Member { system, ..self }
+    }
+
+    /// The workload of this member, if it is one of several of its system.
+    pub(crate) fn workload(&self) -> Option<&str> {
+        self.flags_of_system.is_some().then_some(&self.first.workload)
     }
 
     /// The plan of a run. The runs of a search take the workloads in turn.
@@ -132,9 +195,13 @@ impl Member {
 
     /// The command for the seed of this plan.
     pub(crate) fn command(&self, series: &SeriesFlags<'_>, plan: &Plan) -> CommandLine {
+        self.command_with(series, plan, &self.flags)
+    }
+
+    fn command_with(&self, series: &SeriesFlags<'_>, plan: &Plan, flags: &PlanArguments) -> CommandLine {
         let command = if self.request.is_some() { plan::command } else { plan::command_as_given };
         let replay = series.replay.map(|run| plan::resolved(run).display().to_string());
-        command(series.verb.name(), plan, &self.flags).with_each("--replay", replay)
+        command(series.verb.name(), plan, flags).with_each("--replay", replay)
     }
 
     /// The command for one run of a search. The seed alone does not determine the workload, which also
@@ -145,13 +212,13 @@ impl Member {
         plan::command("explore", plan, &flags).with_flag("--seeds", 1)
     }
 
-    /// The command for the runs of all shards.
+    /// The command for the runs of all shards and workloads.
     pub(crate) fn command_of_all(&self, series: &SeriesFlags<'_>) -> CommandLine {
         // Shards are merged by their command, and each of a search may have chosen another first seed.
         series.of_all_runs(if series.verb == Verb::Explore && series.shard.part().is_some() {
             plan::command_as_given(series.verb.name(), &self.first, &self.flags)
         } else {
-            self.command(series, &self.first)
+            self.command_with(series, &self.first, self.flags_of_system.as_ref().unwrap_or(&self.flags))
         })
     }
 }

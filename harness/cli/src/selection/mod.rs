@@ -1,10 +1,11 @@
 //! The systems of `test`, `sim` and `explore`: which ones the arguments select, and their common result.
 //!
 //! A command prepares each system as if it were the only one, and gets a suite for each. With several
-//! systems, only the joined suite is stored and printed.
+//! systems, only the joined suite is stored and printed. The workloads of one system share its suite.
 
 mod candidates;
 mod member;
+mod workloads;
 
 use std::sync::atomic::AtomicBool;
 use std::time::Duration;
@@ -28,8 +29,9 @@ pub(crate) use member::{Member, SeriesFlags, Verb};
 /// The systems of a command.
 pub(crate) struct Selection<'a> {
     pub(crate) flags: SeriesFlags<'a>,
-    /// All systems: first the members, then those that are not installed or skipped.
+    /// All systems: first those that run, then those that are not installed or skipped.
     systems: Vec<SuiteSystem>,
+    /// In the order of their systems. Only `test` may have several members for one system.
     pub(crate) members: Vec<Member>,
     /// The name and the only case of each system whose program is not installed.
     not_installed: Vec<(String, Case)>,
@@ -42,11 +44,11 @@ impl<'a> Selection<'a> {
         let SeriesFlags { verb, suite, plan: flags, shard, .. } = series;
         let environment = verb.environment();
         let candidates = suite.candidates(flags)?;
-        let (mut members, mut skipped, mut not_installed) = (Vec::new(), Vec::new(), Vec::new());
+        let (mut groups, mut skipped, mut not_installed) = (Vec::new(), Vec::new(), Vec::new());
         for (position, candidate) in candidates.iter().enumerate() {
             let name = candidate.argument();
-            match Member::new(&series, candidate.flags.clone(), shard.of_system(position)) {
-                Ok(member) => members.push(member),
+            match Member::all(&series, candidate.flags.clone(), shard.of_system(position)) {
+                Ok(members) => groups.push(members),
                 Err(error) if candidates.len() == 1 => return Err(error.into()),
                 Err(error) if candidate.is_named => {
                     match candidate.name_if_not_installed(environment, &error) {
@@ -59,10 +61,10 @@ impl<'a> Selection<'a> {
         }
         let first = not_installed.first().map(|(name, _, error)| (name, error));
         let first = first.or(skipped.first().map(|(name, error)| (name, error)));
-        if let Some((name, error)) = first.filter(|_| members.is_empty()) {
+        if let Some((name, error)) = first.filter(|_| groups.is_empty()) {
             return Err(CommandError::usage(&format!("no system is left; the first is {name}: {error}")));
         }
-        let plans = || members.iter().map(|member| &member.asked);
+        let plans = || groups.iter().map(|members| &members[0].asked);
         let mut names: Vec<_> = plans().map(|plan| (plan.system.argument(), &*plan.system.name)).collect();
         names.extend(not_installed.iter().map(|(argument, name, _)| (*argument, name.as_str())));
         let baseline = suite.read_baseline(&names)?;
@@ -72,7 +74,7 @@ impl<'a> Selection<'a> {
             let info = RunInfo { command, argument: Some(argument.to_owned()), ..RunInfo::default() };
             Case::plain("did not start".to_owned(), Validity::Unknown, error.to_string(), info)
         });
-        let not_installed: Vec<_> = names.split_off(members.len()).into_iter().zip(cases).collect();
+        let not_installed: Vec<_> = names.split_off(groups.len()).into_iter().zip(cases).collect();
         let running = names.into_iter().zip(plans()).map(|(name, plan)| SuiteSystem {
             name,
             workloads: plan.system.workloads.iter().cloned().collect(),
@@ -91,6 +93,10 @@ impl<'a> Selection<'a> {
         if shard.part().is_some() && !series.has_many_seeds() && candidates.len() == 1 {
             return Err(CommandError::usage(&"--shard needs --seeds, --budget or several systems"));
         }
+        let numbered = groups.into_iter().enumerate();
+        let members =
+            numbered.flat_map(|(system, members)| members.into_iter().map(move |member| member.of(system)));
+        let members = members.collect();
         Ok(Selection { flags: series, systems, members, not_installed, baseline })
     }
 
@@ -99,12 +105,12 @@ impl<'a> Selection<'a> {
         self.systems.len() > 1
     }
 
-    /// The plan of the first seed of each system that runs.
+    /// The plan of the first seed of each member.
     pub(crate) fn plans(&self) -> impl Iterator<Item = &Plan> {
         self.members.iter().map(|member| &member.first)
     }
 
-    /// The seeds of each system that runs.
+    /// The seeds of each member.
     pub(crate) fn seeds(&self) -> Vec<Seeds> {
         self.members.iter().map(|member| member.seeds).collect()
     }
@@ -120,10 +126,11 @@ impl<'a> Selection<'a> {
     }
 
     /// How many clusters run at once without `--jobs`: one of a single system, and otherwise as the cores
-    /// allow. A reference system mostly waits. The needs of a program are not known.
+    /// allow. A reference system mostly waits. The needs of a program are not known, and two of its clusters
+    /// may use the same files.
     pub(crate) fn default_jobs(&self) -> usize {
         let cores = std::thread::available_parallelism().map_or(1, usize::from);
-        if !self.is_several() || !self.plans().all(can_overlap) {
+        if !self.is_several() || self.has_several_workloads() || !self.plans().all(can_overlap) {
             return 1;
         }
         let has_program = self.plans().any(|plan| plan.system.kind.is_program());
@@ -165,8 +172,9 @@ impl<'a> Selection<'a> {
 
     /// Describes the runs of the system at this position.
     pub(crate) fn info(&self, system: usize, driver: &Driver) -> RunInfo {
-        let member = &self.members[system];
-        driver.suite_info(&member.first, &member.command_of_all(&self.flags))
+        let member = self.members.iter().find(|member| member.system == system).expect("the system runs");
+        let info = driver.suite_info(&member.first, &member.command_of_all(&self.flags));
+        RunInfo { workload: info.workload.filter(|_| member.workload().is_none()), ..info }
     }
 
     /// The result of the command, from the suite of each system.

@@ -49,3 +49,4 @@ mod trials;
 mod values;
 mod versions;
 mod word_count;
+mod workloads;

@@ -40,7 +40,7 @@ pub struct PlanFile {
     pub nodes: Option<u16>,
     /// What clients request; see `rashomon list workloads`.
     ///
-    /// Default: the system's first workload.
+    /// Default: the system's first workload. `test` runs each workload that your own system file lists.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[arg(long, short, value_name = "NAME", help_heading = "Workload")]
     pub workload: Option<String>,
@@ -174,7 +174,7 @@ pub struct PlanFile {
     #[serde(skip)]
     #[arg(skip)]
     pub failover: Option<bool>,
-    /// The command that repeats the run. It is for people and ignored when the file is read.
+    /// The command that repeats the run. It marks the plan as that of a run, and is never executed.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[arg(skip)]
     pub command: Option<String>,

@@ -7,6 +7,7 @@ mod drawn;
 mod faults;
 mod own_plans;
 mod subject;
+mod workloads;
 mod world;
 
 #[cfg(test)]

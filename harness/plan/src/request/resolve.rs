@@ -79,6 +79,10 @@ fn plan(
     let input = input.map_err(|reason| origin.error("input", reason))?;
 
     let Sourced { value: level, origin } = layers.get(|fields| fields.isolation.as_deref());
+    // The default of a system file is for those of its workloads that have transactions.
+    let is_for_others = !system.has_transactions(&workload)
+        && system.workloads.iter().any(|other| system.has_transactions(other));
+    let level = level.filter(|_| !is_for_others || origin.layer != LayerKind::Defaults);
     let isolation =
         isolation(level, system, &workload).map_err(|reason| origin.error("isolation", reason))?;
 

@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use rashomon_core::generator::MixOption;
 use rashomon_core::{FaultKind, Value};
 use rashomon_results::store::SystemCopy;
 use rashomon_results::store::migration::{REPLACED_KEYS, upgrade_default};
@@ -11,7 +12,7 @@ use serde_json::json;
 use super::schema::WITHOUT_DEFAULT;
 use crate::external::Defaults;
 use crate::layers::{Layer, Place};
-use crate::{LayerKind, PlanError, PlanFile, parse_kinds, plain};
+use crate::{LayerKind, PlanError, PlanFile, parse_kinds, plain, registry};
 
 impl From<ProgramError> for PlanError {
     fn from(error: ProgramError) -> PlanError {
@@ -21,15 +22,40 @@ impl From<ProgramError> for PlanError {
 
 pub(super) fn of(program: &Program) -> Defaults {
     let custom = program.custom_faults();
-    let layers = current(program).into_iter().map(|default| layer(default, &custom).map(Arc::new));
+    let layers = current(program).into_iter().map(|default| {
+        check_fit(&default, program)?;
+        layer(default, &custom).map(Arc::new)
+    });
     match layers.collect() {
         Ok(layers) => Defaults { layers, error: None },
         Err(error) => Defaults { layers: Vec::new(), error: Some(error) },
     }
 }
 
+/// Refuses an option that none of the file's workloads has. A file may inherit such an option from a built-in
+/// program, and the copy in a stored run may have one too.
+fn check_fit(default: &PlanDefault, program: &Program) -> Result<(), PlanError> {
+    if default.name != "workload-options"
+        || !default.is_from_user
+        || SystemCopy::contains(&program.folder.path())
+    {
+        return Ok(());
+    }
+    let workloads = || program.workloads.iter().filter_map(|name| registry::workload(name));
+    let fits =
+        |option: &MixOption| workloads().flat_map(|info| info.options).any(|one| one.option == *option);
+    let mut options = MixOption::ALL.into_iter().filter(|option| default.value.get(option.name()).is_some());
+    let Some(option) = options.find(|option| !fits(option)) else { return Ok(()) };
+    let reason = format!(
+        "`{}`: no workload of this file has that option; its workloads are {}",
+        option.name(),
+        program.workloads.join(", ")
+    );
+    Err(PlanError { reason, ..default.place.clone().into() })
+}
+
 fn layer(default: PlanDefault, custom: &[FaultKind]) -> Result<Layer, PlanError> {
-    let PlanDefault { name, value, place } = default;
+    let PlanDefault { name, value, place, .. } = default;
     let place = Place::Key(PlanError { reason: name.clone(), ..place.into() });
     let Layer { origin, mut fields, mut kinds, mut interval } =
         Layer::new(LayerKind::Defaults, place, PlanFile::default());

@@ -10,7 +10,7 @@ pub mod portable;
 mod schema;
 mod values;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
@@ -104,6 +104,8 @@ pub fn read(
             workload.name.clone_into(name);
         }
     }
+    let mut listed = BTreeSet::new();
+    program.workloads.retain(|name| listed.insert(name.clone()));
     check_process_crash(&program)?;
     values::check_value_size(&program)?;
     survey_pods(&mut program)?;
@@ -198,24 +200,85 @@ mod tests {
         Ok(mix.get(rashomon_core::generator::MixOption::Deletes))
     }
 
-    #[test]
-    fn a_built_in_base_does_not_pass_on_its_deletes() {
+    /// Reads `redis.toml`, which has the name of a built-in file, with a suffix such as `:variant`.
+    fn own_file(text: &str, suffix: &str) -> System {
         let folder = tempfile::tempdir().unwrap();
-        let path = folder.path().join("mine.toml");
-        let deletes = |argument| deletes_of(&read_alone(argument, &BTreeMap::new()).unwrap(), "register");
-        assert_eq!(deletes("redis"), Ok(Some(10)));
-        for (keys, expected) in [
-            ("", None),
-            ("client.command.command = 'my-client'", None),
-            ("defaults.workload-options.deletes = '20%'", Some(20)),
+        let path = folder.path().join("redis.toml");
+        std::fs::write(&path, format!("name = 'mine'\n{text}")).unwrap();
+        std::fs::write(folder.path().join("other.toml"), format!("name = 'other'\n{STORE}")).unwrap();
+        read_alone(&format!("{}{suffix}", path.display()), &BTreeMap::new()).unwrap()
+    }
+
+    const STORE: &str = "workloads = ['read-write', 'counter']
+        node = { command = 'sh', ready = 'tcp://{ip}:1' }
+        client.http.base = 'http://{ip}:1'
+        client.http.read = { get = '/{key}', value = '/value' }
+        client.http.write = { put = '/{key}/{value}' }
+        client.http.add = { post = '/{key}/{delta}' }
+        client.http.delete = { delete = '/{key}' }";
+
+    #[test]
+    fn a_delete_that_a_file_defines_is_sent_and_one_of_a_built_in_base_is_not() {
+        for (text, workload, expected) in [
+            (STORE, "read-write", Some(10)),
+            (STORE, "counter", None),
+            ("base = 'other.toml'", "read-write", Some(10)),
+            ("base = 'other.toml'\nclient.http.delete = false", "read-write", None),
+            ("base = 'other.toml'\nclient.command.command = 'my-client'", "read-write", None),
+            ("base = 'other.toml'\ndefaults.workload-options.deletes = '0%'", "read-write", Some(0)),
+            ("base = 'redis'", "register", None),
+            ("base = 'sqlite'", "read-write", None),
+            ("base = 'redis'\nclient.redis.delete = 'UNLINK {key}'", "register", Some(10)),
+            ("base = 'redis'\ndefaults.workload-options.deletes = '20%'", "register", Some(20)),
         ] {
-            std::fs::write(&path, format!("base = 'redis'\nname = 'mine'\n{keys}")).unwrap();
-            assert_eq!(deletes(path.to_str().unwrap()), Ok(expected), "{keys}");
+            assert_eq!(deletes_of(&own_file(text, ""), workload), Ok(expected), "{text}, {workload}");
         }
-        std::fs::write(&path, "base = 'redis'\nname = 'mine'\ndefaults.workload-options.deletes = '60%'")
-            .unwrap();
-        let error = deletes(path.to_str().unwrap()).unwrap_err().to_string();
-        assert!(error.contains("mine.toml:3: "), "{error}");
+        for (name, workload, expected) in [
+            ("redis", "register", Some(10)),
+            ("postgres", "register", Some(10)),
+            ("etcd", "register", Some(10)),
+            ("sqlite", "read-write", Some(10)),
+            ("zookeeper", "read-write", Some(10)),
+            ("zookeeper", "register", None),
+        ] {
+            let system = read_alone(name, &BTreeMap::new()).unwrap();
+            assert_eq!(deletes_of(&system, workload), Ok(expected), "{name}, {workload}");
+        }
+    }
+
+    #[test]
+    fn the_stored_plan_of_a_run_without_deletes_gets_none() {
+        let stored = crate::PlanFile { command: Some("rashomon test".into()), ..crate::PlanFile::default() };
+        let mut layers = crate::layers::Layers::default();
+        layers.add(crate::layers::Layer::new(crate::LayerKind::File, crate::layers::Place::Nowhere, stored));
+        assert!(crate::mixes::resolve(&layers, &own_file(STORE, ""), "read-write").unwrap().is_empty());
+    }
+
+    #[test]
+    fn a_wrong_default_of_an_option_is_refused_with_its_line() {
+        let error = |text, suffix| deletes_of(&own_file(text, suffix), "set").unwrap_err().to_string();
+        let too_high = error("base = 'redis'\ndefaults.workload-options.deletes = '60%'", "");
+        assert!(too_high.contains("redis.toml:3: "), "{too_high}");
+        let text =
+            "base = 'redis'\ndefaults.workload-options.deletes = '9%'\nvariants.sets.workloads = ['set']";
+        assert_eq!(deletes_of(&own_file(text, ""), "set"), Ok(None));
+        let unfit = error(text, ":sets");
+        assert!(unfit.contains("redis.toml:3: `deletes`: no workload of this file"), "{unfit}");
+    }
+
+    #[test]
+    fn only_a_list_of_the_file_itself_is_tested_whole() {
+        for (text, suffix, expected) in [
+            (STORE, "", true),
+            (&format!("{STORE}\nvariants.small.nodes = 1"), ":small", true),
+            ("base = 'other.toml'", "", false),
+            ("base = 'redis'", "", false),
+            ("base = 'redis'\nvariants.two.workloads = ['set', 'register']", "", false),
+            ("base = 'redis'\nvariants.two.workloads = ['set', 'register']", ":two", true),
+        ] {
+            assert_eq!(own_file(text, suffix).declared.lists_workloads, expected, "{text}{suffix}");
+        }
+        assert!(!read_alone("redis", &BTreeMap::new()).unwrap().declared.lists_workloads);
     }
 
     #[test]

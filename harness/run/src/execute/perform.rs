@@ -121,6 +121,7 @@ pub(super) fn perform(
     // The messages of pods and hosts do not pass the harness.
     record.messages.take_if(|_| plan.is_exclusive());
     notes::little_tested(&plan, &mut record);
+    record.notes.extend_from_slice(&settings.notes);
     let info = RunInfo {
         command: Some(command.to_string()),
         system_version: Some(settings.system_version.clone()),

@@ -5,7 +5,7 @@ use std::path::PathBuf;
 use rashomon_core::Shown;
 use rashomon_nemesis::can_select;
 use rashomon_plan::{KnownEntry, Plan};
-use rashomon_results::{CommandLine, RunFolder};
+use rashomon_results::{CommandLine, Note, RunFolder};
 use rashomon_verdict::check::Limits;
 use rashomon_verdict::{MAX_TRIES, Retry};
 
@@ -23,6 +23,8 @@ pub struct Settings {
     pub command: CommandLine,
     /// The version of the system under test, shown in the report.
     pub system_version: String,
+    /// What the command adds to the notes of the verdict.
+    pub notes: Vec<Note>,
     /// Whether every packet on the `tun` network is written to `packets.pcapng`.
     pub keep_packets: bool,
     /// Whether the run records no trace.

@@ -155,12 +155,27 @@ pub struct Sweep {
 }
 
 impl Sweep {
+    /// Joins the sweeps of two workloads of one system. The cases of one do not make up for those that the
+    /// other lacks.
+    #[must_use]
+    pub fn join(mut self, other: Sweep) -> Sweep {
+        let required = self.expected().saturating_add(other.expected());
+        self.cases.extend(other.cases);
+        self.errors.extend(other.errors);
+        Sweep { required, is_over: false, is_cut_short: self.is_cut_short || other.is_cut_short, ..self }
+    }
+
+    /// The number of cases that a complete result has.
+    fn expected(&self) -> u64 {
+        let ran = self.cases.len() as u64;
+        if self.is_over { ran } else { self.required.max(ran) }
+    }
+
     /// The verdict of `command` on all cases.
     pub fn into_suite(mut self, command: &str, info: RunInfo, shard: Shard) -> Suite {
         self.cases.sort_by_key(|case| case.info.seed);
         self.errors.extend(self.is_cut_short.then(|| "interrupted before the end of the budget".to_owned()));
-        let ran = self.cases.len() as u64;
-        let expected = if self.is_over { ran } else { self.required.max(ran) };
+        let expected = self.expected();
         let name = format!("{command} {}", info.system.as_deref().unwrap_or_default());
         Suite::new(name, info, expected, self.cases, self.errors).with_shard(shard)
     }
@@ -196,6 +211,14 @@ mod tests {
             order(systems.into(), Stop::AtViolation),
             [(0, 0), (1, 0), (2, 0), (0, 1), (2, 1), (0, 2)]
         );
+    }
+
+    #[test]
+    fn many_runs_of_one_workload_do_not_replace_that_of_another() {
+        let case = Case::plain(String::new(), Validity::Valid, String::new(), RunInfo::default());
+        let sweep = |runs| Sweep { cases: vec![case.clone(); runs], required: 1, ..Sweep::default() };
+        let valid = |other| sweep(3).join(other).into_suite("test", RunInfo::default(), Shard::WHOLE).valid;
+        assert_eq!([valid(sweep(1)), valid(sweep(0))], [Validity::Valid, Validity::Unknown]);
     }
 
     #[test]

@@ -21,7 +21,8 @@ keys! {
         "install": Text, "the command that installs the program. If the program is missing, the error \
             message suggests this command";
         "nodes": Number, "how many nodes run without `--nodes` [3]";
-        "workloads": TEXTS, "the workloads that the system supports. The first is the default",
+        "workloads": TEXTS, "the workloads that the system supports. `test` runs each of them, unless the \
+            list is inherited from a `base`",
             link "workloads" => "workloads.md";
         "durable": Either(&[Flag, Text]), "whether acknowledged writes must survive crashes. `false` \
             is for nodes that keep nothing on disk. They get no faults that end processes, except from a \

@@ -1,5 +1,6 @@
 //! Reads a system file.
 
+mod authors;
 pub(crate) mod commands;
 mod credentials;
 pub(crate) mod keys;
@@ -26,6 +27,7 @@ use super::definition::{Durable, PlanDefault, Program, WorkloadRequests};
 use super::image::ExportImage;
 use super::installation::Installation;
 use super::templates;
+use authors::Written;
 use commands::{CommandTemplate, CustomFault};
 use layers::Selected;
 pub use layers::{Folder, Selection};
@@ -75,6 +77,7 @@ fn parse_variant(
     let scope = file.scope.clone();
     let name = file.need("name")?;
     let name = name_with(&name, &public(&name)?, char::is_alphanumeric)? + &suffix;
+    let (written, merged) = (Written::read(folder, &system_files), file.clone());
     let implied = CustomWorkload::implied(file.clone())?;
     let mut custom: Vec<_> =
         file.entries("workload")?.iter().map(CustomWorkload::read).collect::<Result<_, _>>()?;
@@ -120,6 +123,9 @@ fn parse_variant(
         installation: Installation::read(missing, file.take("version"), file.read("install", public)?)?,
         nodes: roles.iter().map(|role| role.count).sum(),
         workloads: workloads.iter().map(|workload| workload.name.to_owned()).collect(),
+        lists_workloads: written.lists_workloads(merged.clone())?,
+        defines_delete: written.defines_delete(merged, &client)
+            && !custom.iter().any(|own| own.redefines(&RequestExample::DELETE)),
         custom_workloads: custom,
         value_size,
         explored_settings: file.read("explore", read_explore)?.unwrap_or_default(),
@@ -133,7 +139,7 @@ fn parse_variant(
         expected_errors: file.read("expected-errors", expected_errors)?,
         start_timeout: roles.iter().map(|role| role.timeout).max().unwrap_or_default(),
         timeout,
-        defaults: read_defaults(&file.entries("defaults")?)?,
+        defaults: read_defaults(&file.entries("defaults")?, &written)?,
         faults: file
             .entries("faults")?
             .iter()
@@ -187,11 +193,15 @@ fn public(field: &Field) -> Result<String, ProgramError> {
 
 /// Reads `[defaults]`. Each option of the workload is a default of its own, since the options may come from
 /// several files, and an error must name the right one.
-fn read_defaults(fields: &[Field]) -> Result<Vec<PlanDefault>, ProgramError> {
+fn read_defaults(fields: &[Field], written: &Written) -> Result<Vec<PlanDefault>, ProgramError> {
     let mut defaults = Vec::new();
     for field in fields {
-        let default =
-            |value, place: &Field| PlanDefault { name: field.name.clone(), value, place: place.error("") };
+        let default = |value, place: &Field| PlanDefault {
+            name: field.name.clone(),
+            value,
+            place: place.error(""),
+            is_from_user: written.is_from_user(place),
+        };
         if field.name == "workload-options" {
             for option in field.table("`workload-options`")?.rest() {
                 defaults.push(default(serde_json::json!({ &option.name: plan_value(&option)? }), &option));
