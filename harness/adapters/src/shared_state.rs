@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::{Ipv4Addr, SocketAddrV4};
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
@@ -30,6 +31,8 @@ pub struct SharedState {
     pages: Arc<Mutex<UsualPages>>,
     seen: Arc<Mutex<BTreeSet<Seen>>>,
     versions: Arc<Mutex<Versions>>,
+    /// Whether the warm-up has ended. Faults may follow, so later replies no longer define what is usual.
+    is_warmed_up: Arc<AtomicBool>,
 }
 
 /// Something that a reply has shown, and that decides what later replies mean. The first field names the type
@@ -42,6 +45,8 @@ pub(crate) enum Seen {
     Body(String, u16),
     /// An `UPDATE` has found a row for this key.
     Row(String, String),
+    /// An HTTP reply of the warm-up has had this sign of an error.
+    Sign(String, String),
 }
 
 /// The host names and ports of the tested system. Redirects are followed only to these.
@@ -68,9 +73,15 @@ enum Acceptance {
 }
 
 impl SharedState {
-    /// Ends the warm-up. Faults may follow, so later replies no longer define the usual pages.
+    /// Ends the warm-up.
     pub fn end_warm_up(&self) {
+        self.is_warmed_up.store(true, Ordering::Relaxed);
         self.pages().is_fixed = true;
+    }
+
+    /// Whether a reply of the warm-up has shown this fact, which the current reply shows.
+    pub(crate) fn is_usual(&self, fact: Seen) -> bool {
+        self.has_seen(fact, !self.is_warmed_up.load(Ordering::Relaxed))
     }
 
     pub(crate) fn pages(&self) -> MutexGuard<'_, UsualPages> {
@@ -143,6 +154,12 @@ impl SharedState {
         }
     }
 
+    /// Whether any node has accepted a request of this type.
+    pub(crate) fn has_accepted(&self, kind: &str) -> bool {
+        let all = self.requests.lock().unwrap_or_else(PoisonError::into_inner);
+        matches!(all.get(kind), Some(Acceptance::Accepted { .. }))
+    }
+
     /// Records a redirect that the system file does not expect. It counts if only other nodes have accepted
     /// this type of request.
     pub(crate) fn redirect(&self, kind: &str, node: SocketAddrV4, reply: String) {
@@ -155,7 +172,7 @@ impl SharedState {
         }
     }
 
-    /// Records a reply which says that the request itself is wrong.
+    /// Records a reply which points to a mistake in the system file that no rehearsal explains.
     pub(crate) fn reject(&self, kind: &str, reply: String, now: Instant) {
         let mut all = self.requests.lock().unwrap_or_else(PoisonError::into_inner);
         let (count, first) = match all.get(kind) {

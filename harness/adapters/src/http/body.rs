@@ -100,8 +100,32 @@ impl ErrorRules {
         let Ok(document) = rashomon_core::json::parse(body) else { return false };
         let Some(name) = error_field(&document) else { return false };
         let error = json!({name: document[name]});
-        !selectors
-            .any(|selector| !selector.is_whole_body() && !selector.is_list && selector.one(&error).is_some())
+        !selectors.any(|selector| selector.is_field() && selector.one(&error).is_some())
+    }
+
+    /// The fields that make a body look like an error, such as `"ok": false`. They may also be ordinary data.
+    /// A body has none if one of the `selectors` finds a value, since that says what the reply means.
+    ///
+    /// The result has no digits, so that two messages are equal if only their keys or times differ.
+    pub(super) fn sign<'a>(
+        &self,
+        body: &[u8],
+        mut selectors: impl Iterator<Item = &'a Selector>,
+    ) -> Option<String> {
+        let document = rashomon_core::json::parse(body).ok().filter(|_| self.has_standard_forms)?;
+        let is_sign = |(name, value): &(&String, &Value)| match name.to_ascii_lowercase().as_str() {
+            "error" | "errors" | "err" => !is_empty(value),
+            "ok" | "success" => **value == false,
+            "status" | "result" => value.as_str().is_some_and(|text| {
+                ["error", "fail", "failed", "failure"].iter().any(|word| text.eq_ignore_ascii_case(word))
+            }),
+            _ => false,
+        };
+        let signs = document.as_object()?.iter().filter(is_sign);
+        let signs: Vec<String> = signs.map(|(name, value)| format!("{name}: {value}")).collect();
+        let has_value = |selector: &Selector| selector.one(&document).is_some_and(|value| !value.is_null());
+        (!signs.is_empty() && !selectors.any(|selector| selector.is_field() && has_value(selector)))
+            .then(|| signs.join(", ").replace(char::is_numeric, ""))
     }
 }
 
@@ -124,7 +148,7 @@ fn error_field(document: &Value) -> Option<&'static str> {
     (is_graphql || is_json_rpc || is_alone).then_some(name)
 }
 
-fn is_empty(value: &Value) -> bool {
+pub(super) fn is_empty(value: &Value) -> bool {
     match value {
         Value::Null => true,
         Value::Bool(flag) => !flag,

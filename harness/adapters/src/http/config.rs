@@ -14,6 +14,7 @@ use super::Http;
 use super::body::{Conditions, ErrorRules};
 use super::login::{LOGIN, LoginEndpoint, Session, TOKEN};
 use super::pages::PageEndpoint;
+use super::reply::RECEIPT;
 use super::selector::Selector;
 use super::versions::{self, VERSION, VersionPlace};
 use crate::adapter::{Adapter, Expand, HTTP_HOST, HTTP_PORT};
@@ -280,9 +281,25 @@ impl HttpRequest {
         self.known.is_open && self.known.reply_fields.is_empty()
     }
 
+    /// All selectors of the reply.
+    pub(super) fn selectors(&self) -> impl Iterator<Item = &Selector> {
+        let conditions = self.expect.iter().chain(&self.eventually).map(|(selector, _)| selector);
+        conditions.chain(self.fields.values())
+    }
+
+    /// Whether the reply has only a `value`, which is `null` for a key that does not exist.
+    pub(super) fn reads_value(&self) -> bool {
+        self.fields.keys().filter(|name| *name != RECEIPT).eq(["value"])
+    }
+
+    /// Whether this is the request of a built-in workload that has this type of reply.
+    pub(super) fn is_built_in(&self, reply: &str) -> bool {
+        self.known.reply == reply && !self.known.is_open
+    }
+
     /// Whether this is the request `fetch` of the workload `records`.
     pub(super) fn is_fetch(&self) -> bool {
-        self.known.reply == "fetch_ok" && !self.known.is_open
+        self.is_built_in("fetch_ok")
     }
 }
 

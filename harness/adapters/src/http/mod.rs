@@ -5,6 +5,7 @@ mod coding;
 mod config;
 mod cookies;
 mod login;
+mod mistakes;
 mod pages;
 mod partial;
 mod reply;
@@ -151,7 +152,7 @@ impl Protocol for Http {
             sent.add_cookies(&mut message);
         }
         let is_fresh = sent.as_ref().is_some_and(login::Credentials::is_fresh);
-        let uri = message.uri().clone();
+        let (uri, if_match) = (message.uri().clone(), message.headers().get(IF_MATCH).cloned());
         let line = format!("{} {uri}", message.method());
         let page = is_page.then(|| redirect.unwrap_or_else(|| Redirect::start(self.address, &message)));
         if self.session.is_none() || kind != LOGIN {
@@ -168,7 +169,7 @@ impl Protocol for Http {
         {
             return Ok(attempt);
         }
-        let result = match (&self.session, &sent) {
+        let mut result = match (&self.session, &sent) {
             (Some(session), None) => {
                 let begun = session.begin(expressed, uri.path(), &reply);
                 begun.map(|()| success("login_ok", [])).map_err(Attempt::from)
@@ -187,6 +188,7 @@ impl Protocol for Http {
             }
             (None, _) => reply.classify(expressed, &self.client, &self.shared),
         };
+        self.explain(kind, if_match.as_ref(), &reply, &mut result);
         self.record_acceptance(kind, expressed, &reply, &result);
         if let Ok(Attempt::Reply(body)) = &result
             && self.client.has_versions
@@ -211,40 +213,6 @@ impl Protocol for Http {
 }
 
 impl Http {
-    /// Records whether the server has accepted or rejected this type of request. Constant rejections point to
-    /// a mistake in the system file.
-    fn record_acceptance(
-        &self,
-        kind: &str,
-        expressed: &HttpRequest,
-        reply: &HttpReply<'_>,
-        result: &Result<Attempt, Attempt>,
-    ) {
-        let reason = match result {
-            Ok(Attempt::Reply(_) | Attempt::Error(RpcError { code: ErrorCode::PreconditionFailed, .. })) => {
-                return self.shared.accept(kind, self.address);
-            }
-            Err(reason) if kind == LOGIN && self.session.is_some() && reply.status.as_u16() < 400 => {
-                Some(reason.to_string())
-            }
-            _ if reply.is_rejection(expressed, &self.client.fail) => Some(reply.to_string()),
-            _ => reply.unmatched(&expressed.expect),
-        };
-        let Some(reason) = reason else { return };
-        let mut text = format!("{}: {reason}", expressed.place);
-        let status = reply.status.as_u16();
-        if reply.status.is_redirection() && kind != LOGIN {
-            text = format!(
-                "{text}\nClients follow no redirect. If the request had no effect, add {status} to `fail` in \
-                 [client.http], and they ask the next node."
-            );
-            self.shared.redirect(kind, self.address, text.clone());
-        } else if matches!(status, 401 | 403) && self.session.is_none() {
-            text += "\nA `login` in [client.http] can get a token or a cookie.";
-        }
-        self.shared.reject(kind, text, std::time::Instant::now());
-    }
-
     fn message(&self, expressed: &HttpRequest, request: &Body) -> hyper::http::Result<Request<String>> {
         let (content_type, body) = match &expressed.body {
             HttpBody::Empty => (None, String::new()),

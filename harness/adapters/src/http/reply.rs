@@ -13,11 +13,12 @@ use super::coding::unknown_coding;
 use super::config::{HttpClient, HttpRequest};
 use super::selector::Selector;
 use crate::reply::{success, without_text, wrong_file};
+use crate::shared_state::Seen;
 use crate::{ReplyLimit, SharedState};
 
 /// The reply field that identifies a delivery from a queue. Clients send its value back unchanged. The field
 /// is missing if the queue is empty.
-const RECEIPT: &str = "receipt";
+pub(super) const RECEIPT: &str = "receipt";
 
 /// The reply of a node.
 pub(super) struct HttpReply<'a> {
@@ -38,22 +39,18 @@ impl fmt::Display for HttpReply<'_> {
 }
 
 impl HttpReply<'_> {
-    /// Whether the status says that the request itself is wrong: its path, its body or its credentials.
-    pub(super) fn is_rejection(&self, expressed: &HttpRequest, fail: &[u16]) -> bool {
-        let is_listed = fail.contains(&self.status.as_u16());
-        // A custom workload may send requests that a correct program always refuses.
-        match self.status.as_u16() {
-            401 => !(is_listed && expressed.known.is_open),
-            301..=303 | 307 | 308 | 400 | 403 | 405 | 415 | 422 => !is_listed && !expressed.known.is_open,
-            _ => false,
-        }
-    }
-
     /// Whether the body reports an error although the status reports success.
     fn has_error_body(&self, expressed: &HttpRequest, client: &HttpClient) -> bool {
-        let conditions = expressed.expect.iter().chain(&expressed.eventually).map(|(selector, _)| selector);
+        self.status.is_success() && client.errors.is_error(self.body, expressed.selectors())
+    }
+
+    /// Whether the body of a success looks like an error, in a way that no reply of the warm-up did.
+    fn is_unusual(&self, expressed: &HttpRequest, client: &HttpClient, shared: &SharedState) -> bool {
+        // A custom workload may send requests that a correct program refuses at any time.
         self.status.is_success()
-            && client.errors.is_error(self.body, conditions.chain(expressed.fields.values()))
+            && !expressed.known.is_open
+            && (client.errors.sign(self.body, expressed.selectors()))
+                .is_some_and(|sign| !shared.is_usual(Seen::Sign(expressed.known.reply.clone(), sign)))
     }
 
     /// The status for `any-status`. An error in the body counts as a client error, since a working GraphQL
@@ -72,7 +69,11 @@ impl HttpReply<'_> {
         let HttpRequest { expect, eventually, known, fields, place, .. } = expressed;
         let status = self.status.as_u16();
         let reply = |name: &str, value: Value| Ok(success(&known.reply, [(name.to_owned(), value)]));
-        let reads_value = fields.keys().filter(|name| *name != RECEIPT).eq(["value"]);
+        let reads_value = expressed.reads_value();
+        let deletes = expressed.is_built_in("delete_ok") && fields.is_empty();
+        // Before the first success of a delete, a wrong path would look like a key that does not exist.
+        let trusts_absence = deletes && shared.has_accepted("delete");
+        let conflict = || Ok(Attempt::Error(RpcError::new(ErrorCode::TxnConflict, self.with_place(place))));
         let missing = |place: &str| {
             if expressed.is_fetch() {
                 return reply(MISSING, self.with_place(place).into());
@@ -83,13 +84,16 @@ impl HttpReply<'_> {
         if (reads_value || expressed.is_fetch()) && client.missing_if.match_body(self.body) {
             return missing(&client.missing_if.place);
         }
+        if trusts_absence && client.missing_if.match_body(self.body) {
+            return reply(RAW_REPLY, self.with_place(&client.missing_if.place).into());
+        }
         if client.fail_if.match_body(self.body) {
             let text = self.with_place(&client.fail_if.place);
             return Ok(Attempt::Error(RpcError::new(ErrorCode::TemporarilyUnavailable, text)));
         }
         // The request was not carried out (RFC 9110, section 13.1.1).
         if status == 412 && client.has_versions && known.reply == "cas_ok" {
-            return Ok(Attempt::Error(RpcError::new(ErrorCode::TxnConflict, self.with_place(place))));
+            return conflict();
         }
         if client.fail.contains(&status) {
             let code = match status {
@@ -104,6 +108,10 @@ impl HttpReply<'_> {
             // The error may have occurred after the request took effect.
             return Err(self.to_string().into());
         }
+        if self.is_unusual(expressed, client, shared) {
+            let reason = "it looks like an error, unlike the replies before the first fault";
+            return Err(format!("{self}; {reason}; see {place}").into());
+        }
         if matches!(status, 200..300 | 404 | 410) && self.may_be_cut(expressed, client, shared) {
             return Err(self.cut());
         }
@@ -111,12 +119,16 @@ impl HttpReply<'_> {
             202 if expressed.is_fetch() => return reply(PENDING, self.line().into()),
             204 | 404 | 410 if expressed.is_fetch() => return reply(MISSING, self.line().into()),
             204 | 404 if reads_value => return missing(place),
-            // The key did not exist, or the path is wrong. Either way the request has had no effect.
-            404 | 410 if known.reply == "delete_ok" && !known.is_open && fields.is_empty() => {
-                return Ok(Attempt::Error(RpcError::new(
-                    ErrorCode::PreconditionFailed,
-                    self.with_place(place),
-                )));
+            404 | 410 if trusts_absence => return reply(RAW_REPLY, self.with_place(place).into()),
+            // The key does not exist, or the path is wrong. Either way the request has had no effect. A missing
+            // key goes before a failed precondition (RFC 9110, section 13.2.1).
+            404 | 410 if deletes || expressed.is_built_in("cas_ok") => return conflict(),
+            // The request was not carried out (RFC 6585, section 3).
+            428 if !known.is_open => {
+                let reason = "the server accepts this request only with a condition such as `If-Match`, \
+                              and only `cas` can send a `{version}`";
+                let text = format!("{}; {reason}; see {place}", self.line());
+                return Ok(Attempt::Error(RpcError::new(ErrorCode::Abort, text)));
             }
             200..300 => {}
             _ => return Err(self.to_string().into()),
@@ -260,7 +272,7 @@ impl HttpReply<'_> {
             if needs_all
                 && name == "value"
                 && !expressed.known.is_open
-                && let Some(sign) = self.sign_of_more()
+                && let Some(sign) = self.sign_of_more(document)
             {
                 let reason = format!(
                     "the reply is only a part of the list, since it has {sign}. Ask for the whole list in one \

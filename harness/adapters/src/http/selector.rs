@@ -61,6 +61,11 @@ impl Selector {
         }
     }
 
+    /// Whether it names one place inside the body.
+    pub(super) fn is_field(&self) -> bool {
+        !self.is_whole_body() && !self.is_list
+    }
+
     pub(super) fn is_whole_body(&self) -> bool {
         self.text.is_empty()
     }

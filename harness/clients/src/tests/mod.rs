@@ -76,6 +76,14 @@ fn unused_address() -> SocketAddrV4 {
 
 /// The first node of a program.
 fn of_program(program: &Program, addresses: &NodeAddresses) -> Result<AnyServer, String> {
+    of_program_with(program, addresses, &SharedState::default())
+}
+
+fn of_program_with(
+    program: &Program,
+    addresses: &NodeAddresses,
+    shared: &SharedState,
+) -> Result<AnyServer, String> {
     let machine = Arc::new(Machine::start("clients".to_owned(), Isolation::None).unwrap());
     let root = Path::new("/");
     let environment = ClientEnvironment {
@@ -83,7 +91,7 @@ fn of_program(program: &Program, addresses: &NodeAddresses) -> Result<AnyServer,
         machine: &machine,
         executable: root,
         dir: root,
-        shared: &SharedState::default(),
+        shared,
         clock: Clock::starting_now(),
     };
     AnyServer::of_program(

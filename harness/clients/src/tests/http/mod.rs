@@ -5,6 +5,7 @@ use std::io::Read;
 use super::*;
 
 mod bodies;
+mod statuses;
 
 /// How a server ends a connection after its replies.
 #[derive(Clone, Copy)]
