@@ -10,6 +10,7 @@ use serde_json::json;
 use crate::Field;
 use crate::expected::Queues;
 use crate::options::{self, Reads};
+use crate::rehearsal::{Rehearsal, Step};
 use crate::workload::{Request, RequestExample, ValuesPerReply, Workload, WorkloadInfo, expect_type};
 
 /// Clients do not acknowledge the first delivery of one in this many elements, as if they had crashed.
@@ -202,6 +203,26 @@ impl Workload for AckQueue {
 
     fn is_write(&self, invocation: &Invocation) -> bool {
         invocation.f == "enqueue"
+    }
+
+    fn rehearse(&mut self, rehearsal: &Rehearsal, _rng: &mut Rng) -> Option<Step> {
+        match rehearsal.done.len() {
+            0 => {
+                self.last_enqueued += 1;
+                Some(rehearsal.send("enqueue", self.last_enqueued))
+            }
+            1 => {
+                let element = rehearsal.argument(0).clone();
+                let text = format!("the value {element}");
+                let receive = rehearsal.send("receive", Value::Null);
+                Some(receive.shows(text, move |delivery| delivery["value"] == element).may_lag())
+            }
+            2 => {
+                self.acks.remove(&rehearsal.thread);
+                self.ack(&rehearsal.done[1].1).map(Step::send)
+            }
+            _ => None,
+        }
     }
 
     fn final_reads(&self) -> Vec<Invocation> {

@@ -9,6 +9,7 @@ use crate::Field;
 use crate::files::{read_every_replica, read_file};
 use crate::keyed::KeyedWorkload;
 use crate::options::{self, Reads};
+use crate::rehearsal::{Rehearsal, Step};
 use crate::workload::{Request, RequestExample, ValuesPerReply, WorkloadInfo, expect_type, list};
 
 /// Clients append values to some files, close them now and then, and read whole files.
@@ -101,6 +102,18 @@ impl KeyedWorkload for AppendOnly {
             }
         };
         Next::Do(thread, Invocation { f: f.into(), key: Some(key), value, node: None })
+    }
+
+    fn rehearse(&mut self, rehearsal: &Rehearsal, _keys: &mut Keys) -> Option<Step> {
+        match rehearsal.done.len() {
+            0 => {
+                self.appended += 1;
+                Some(rehearsal.send("append", self.appended))
+            }
+            1 => Some(rehearsal.send("read", Value::Null).lists(rehearsal.argument(0))),
+            2 => Some(rehearsal.send("close", Value::Null)),
+            _ => None,
+        }
     }
 
     fn request(&self, invocation: &Invocation) -> Request {

@@ -10,6 +10,7 @@ use serde_json::json;
 use crate::Field;
 use crate::keyed::KeyedWorkload;
 use crate::options::{self, Reads};
+use crate::rehearsal::{Rehearsal, Step, has_content};
 use crate::workload::{Request, RequestExample, WorkloadInfo, expect_type};
 
 /// The bank workload: the total never changes, and no read sees half a transfer.
@@ -109,6 +110,28 @@ impl KeyedWorkload for Bank {
             Invocation::new("transfer", key, value)
         };
         Next::Do(context.thread(), invocation)
+    }
+
+    fn shows_data(result: &Value) -> bool {
+        let is_used =
+            |account: &Value| account["balance"] != Bank::OPENING || has_content(&account["transfers"]);
+        result.as_object().is_some_and(|accounts| accounts.values().any(is_used))
+    }
+
+    fn rehearse(&mut self, rehearsal: &Rehearsal, _keys: &mut Keys) -> Option<Step> {
+        match rehearsal.done.len() {
+            0 => {
+                self.last_transfer += 1;
+                Some(
+                    rehearsal
+                        .send("transfer", json!({"id": self.last_transfer, "from": 0, "to": 1, "amount": 1})),
+                )
+            }
+            1 => Some(
+                rehearsal.send("read", Value::Null).shows("accounts with the transfer", Bank::shows_data),
+            ),
+            _ => None,
+        }
     }
 
     fn request(&self, invocation: &Invocation) -> Request {

@@ -8,6 +8,7 @@ use rashomon_core::rpc::Body;
 use crate::Field;
 use crate::keyed::KeyedWorkload;
 use crate::options::{self, Reads};
+use crate::rehearsal::{Rehearsal, Step};
 use crate::workload::{Request, RequestExample, ValuesPerReply, WorkloadInfo, expect_type};
 
 /// The consensus workload. Every key is decided once, so keys are soon replaced by new ones.
@@ -72,6 +73,17 @@ impl KeyedWorkload for Consensus {
             Invocation::new("propose", key, self.last_proposed)
         };
         Next::Do(context.thread(), invocation)
+    }
+
+    fn rehearse(&mut self, rehearsal: &Rehearsal, _keys: &mut Keys) -> Option<Step> {
+        match rehearsal.done.len() {
+            0 => {
+                self.last_proposed += 1;
+                Some(rehearsal.send("propose", self.last_proposed))
+            }
+            1 => Some(rehearsal.send("learn", Value::Null).returns(rehearsal.result(0)).may_lag()),
+            _ => None,
+        }
     }
 
     fn request(&self, invocation: &Invocation) -> Request {

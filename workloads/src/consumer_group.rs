@@ -6,11 +6,12 @@ use std::collections::BTreeMap;
 use rand::RngExt;
 use rashomon_core::generator::{Generator, GeneratorContext, Invocation, Next};
 use rashomon_core::rpc::Body;
-use rashomon_core::{Kind, Op, Value};
+use rashomon_core::{Kind, Op, Rng, Value};
 use serde_json::json;
 
 use crate::Field;
-use crate::kafka::{Consumer, Kafka, Offsets, invocation, offsets};
+use crate::kafka::{Consumer, Kafka, Offsets, has_messages, invocation, offsets};
+use crate::rehearsal::{Rehearsal, Step};
 use crate::workload::{Request, RequestExample, Workload, WorkloadInfo, expect_type};
 
 /// Clients send messages to some logs, and process the messages of these logs as members of one group.
@@ -250,6 +251,20 @@ impl Workload for ConsumerGroup {
 
     fn is_write(&self, invocation: &Invocation) -> bool {
         invocation.f == "send"
+    }
+
+    fn shows_data(&self, result: &Value) -> bool {
+        has_messages(result)
+    }
+
+    /// A client of the rehearsal's own would join the group, and take logs from the others.
+    fn rehearse(&mut self, rehearsal: &Rehearsal, _rng: &mut Rng) -> Option<Step> {
+        match rehearsal.done.len() {
+            0 => Some(Step::of_load("send")),
+            1 => Some(Step::of_load("poll").shows("a message", has_messages).may_lag()),
+            2 => Some(Step::of_load("commit")),
+            _ => None,
+        }
     }
 
     fn final_reads(&self) -> Vec<Invocation> {

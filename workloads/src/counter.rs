@@ -7,6 +7,7 @@ use rashomon_core::rpc::Body;
 
 use crate::keyed::KeyedWorkload;
 use crate::options::{self, Reads};
+use crate::rehearsal::{Rehearsal, Step};
 use crate::workload::{Request, RequestExample, WorkloadInfo, expect_type};
 
 /// The counter workload: every read lies between the adds that certainly happened before it and those that
@@ -18,6 +19,8 @@ use crate::workload::{Request, RequestExample, WorkloadInfo, expect_type};
 pub struct Counter;
 
 const OPTIONS: &[WorkloadOption] = &options::keyed(Reads.of(33, (10, 90)), 3);
+/// The amount that a rehearsal adds.
+const REHEARSED: i64 = 5;
 
 impl Counter {
     /// The name, the requests and the checkers of this workload.
@@ -59,6 +62,20 @@ impl KeyedWorkload for Counter {
 
     fn read_back(&self, write: &Invocation) -> Option<Invocation> {
         Some(Invocation::new("read", write.key.clone()?, Value::Null))
+    }
+
+    fn shows_data(result: &Value) -> bool {
+        *result != 0
+    }
+
+    fn rehearse(&mut self, rehearsal: &Rehearsal, _keys: &mut Keys) -> Option<Step> {
+        match rehearsal.done.len() {
+            0 => Some(rehearsal.send("add", REHEARSED)),
+            1 => Some(
+                rehearsal.send("read", Value::Null).shows(format!("the sum {REHEARSED}"), |sum| *sum != 0),
+            ),
+            _ => None,
+        }
     }
 
     fn request(&self, invocation: &Invocation) -> Request {

@@ -2,8 +2,9 @@
 
 use rashomon_core::generator::{Generator, GeneratorContext, Invocation, Next};
 use rashomon_core::rpc::Body;
-use rashomon_core::{Op, Value};
+use rashomon_core::{Op, Rng, Value};
 
+use crate::rehearsal::{Rehearsal, Step};
 use crate::workload::{Request, RequestExample, ValuesPerReply, Workload, WorkloadInfo, expect_type};
 
 /// The echo workload: a reply must repeat the number of its request.
@@ -57,6 +58,17 @@ impl Workload for Echo {
     fn response(&self, _invocation: &Invocation, reply: &Body) -> Result<Value, String> {
         expect_type(reply, "echo_ok")?;
         reply.get("echo").cloned().ok_or_else(|| "echo_ok without `echo`".to_owned())
+    }
+
+    fn first_reads(&self) -> Vec<Invocation> {
+        Vec::new()
+    }
+
+    fn rehearse(&mut self, rehearsal: &Rehearsal, _rng: &mut Rng) -> Option<Step> {
+        rehearsal.done.is_empty().then(|| {
+            self.last += 1;
+            Step::send(self.invocation(self.last))
+        })
     }
 
     fn final_reads(&self) -> Vec<Invocation> {

@@ -5,10 +5,11 @@ use std::collections::BTreeMap;
 use rand::RngExt;
 use rashomon_core::generator::{Generator, GeneratorContext, Invocation, Next};
 use rashomon_core::rpc::Body;
-use rashomon_core::{Kind, Op, Value};
+use rashomon_core::{Kind, Op, Rng, Value};
 use serde_json::json;
 
 use crate::numbers::Numbers;
+use crate::rehearsal::{self, Rehearsal, has_content};
 use crate::workload::{Request, RequestExample, Workload, WorkloadInfo};
 use crate::znodes::invocation;
 use crate::{Field, Znodes};
@@ -145,6 +146,10 @@ impl Election {
     }
 }
 
+fn has_children(reply: &Value) -> bool {
+    has_content(&reply["children"])
+}
+
 impl Generator<Invocation> for Election {
     fn next(&mut self, context: &mut GeneratorContext<'_>) -> Next<Invocation> {
         let thread = self.choose_thread(context);
@@ -229,6 +234,19 @@ impl Workload for Election {
 
     fn is_write(&self, invocation: &Invocation) -> bool {
         self.sessions.is_write(invocation)
+    }
+
+    fn shows_data(&self, result: &Value) -> bool {
+        has_children(result)
+    }
+
+    /// A client of the rehearsal's own would be a candidate that never leads.
+    fn rehearse(&mut self, rehearsal: &Rehearsal, _rng: &mut Rng) -> Option<rehearsal::Step> {
+        match rehearsal.done.len() {
+            0 => Some(rehearsal::Step::of_load("create")),
+            1 => Some(rehearsal::Step::of_load("children").shows("a candidate", has_children)),
+            _ => None,
+        }
     }
 
     fn final_reads(&self) -> Vec<Invocation> {

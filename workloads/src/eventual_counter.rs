@@ -3,10 +3,11 @@
 use rand::RngExt;
 use rashomon_core::generator::{Choice, Generator, GeneratorContext, Invocation, Mix, Next, WorkloadOption};
 use rashomon_core::rpc::Body;
-use rashomon_core::{Op, Phase, Value};
+use rashomon_core::{Op, Phase, Rng, Value};
 
 use crate::expected::Sums;
 use crate::options::Reads;
+use crate::rehearsal::{Rehearsal, Step};
 use crate::workload::{Request, RequestExample, Workload, WorkloadInfo, expect_type};
 use crate::{Backlog, Field};
 
@@ -125,6 +126,21 @@ impl Workload for EventualCounter {
 
     fn set_mix(&mut self, mix: Mix) {
         self.reads = mix.get(Reads).unwrap_or(self.reads);
+    }
+
+    fn shows_data(&self, result: &Value) -> bool {
+        *result != 0
+    }
+
+    fn rehearse(&mut self, rehearsal: &Rehearsal, _rng: &mut Rng) -> Option<Step> {
+        match rehearsal.done.len() {
+            0 => Some(Step::send(invocation("add", 1))),
+            1 => {
+                let read = Step::send(invocation("read", Value::Null));
+                Some(read.shows("a sum other than 0", |sum| *sum != 0).may_lag())
+            }
+            _ => None,
+        }
     }
 
     fn final_reads(&self) -> Vec<Invocation> {

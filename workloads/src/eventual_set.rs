@@ -3,9 +3,10 @@
 use rand::RngExt;
 use rashomon_core::generator::{Generator, GeneratorContext, Invocation, Next};
 use rashomon_core::rpc::Body;
-use rashomon_core::{Op, Phase, Value};
+use rashomon_core::{Op, Phase, Rng, Value};
 
 use crate::expected::Sets;
+use crate::rehearsal::{Rehearsal, Step};
 use crate::workload::{Request, RequestExample, Workload, WorkloadInfo, expect_type, list};
 use crate::{Backlog, Field, Sightings};
 
@@ -140,6 +141,17 @@ impl Workload for EventualSet {
 
     fn backlog(&mut self) -> Option<&mut Backlog> {
         self.backlog.as_mut()
+    }
+
+    fn rehearse(&mut self, rehearsal: &Rehearsal, _rng: &mut Rng) -> Option<Step> {
+        match rehearsal.done.len() {
+            0 => {
+                self.last_added += 1;
+                Some(Step::send(invocation(self.add, self.last_added.into())))
+            }
+            1 => Some(Step::send(invocation("read", Value::Null)).lists(rehearsal.argument(0)).may_lag()),
+            _ => None,
+        }
     }
 
     fn final_reads(&self) -> Vec<Invocation> {

@@ -11,6 +11,7 @@ use serde_json::json;
 use crate::Field;
 use crate::keyed::KeyedWorkload;
 use crate::options::{self, Reads};
+use crate::rehearsal::{Rehearsal, Step};
 use crate::workload::{Request, RequestExample, WorkloadInfo, expect_type, list};
 
 /// Clients write regions of some files, append records to others, and read whole files.
@@ -128,6 +129,29 @@ impl KeyedWorkload for Files {
             }
         };
         Next::Do(thread, Invocation { f: f.into(), key: Some(key), value, node: None })
+    }
+
+    fn rehearse(&mut self, rehearsal: &Rehearsal, keys: &mut Keys) -> Option<Step> {
+        let mut change = |key: &str| {
+            self.written += 1;
+            Step::send(if has_records(key) {
+                Invocation::new("append", key, json!([1, self.written]))
+            } else {
+                Invocation::new("write", key, json!([0, 1, self.written]))
+            })
+        };
+        match rehearsal.done.len() {
+            0 => Some(change(&rehearsal.key)),
+            1 => {
+                let number = rehearsal.argument(0).as_array()?.last()?;
+                Some(rehearsal.send("read", json!({ "fresh": true })).lists(number))
+            }
+            2 => {
+                let is_of_other_kind = |key: &String| has_records(key) != has_records(&rehearsal.key);
+                Some(change(&std::iter::repeat_with(|| keys.spare()).find(is_of_other_kind)?))
+            }
+            _ => None,
+        }
     }
 
     fn request(&self, invocation: &Invocation) -> Request {

@@ -5,11 +5,12 @@ use std::collections::{BTreeMap, BTreeSet};
 use rand::RngExt;
 use rashomon_core::generator::{Choice, Generator, GeneratorContext, Invocation, Keys, Next, WorkloadOption};
 use rashomon_core::rpc::Body;
-use rashomon_core::{Kind, Op, Value};
+use rashomon_core::{Kind, Op, Rng, Value};
 use serde_json::json;
 
 use crate::Field;
 use crate::options::{self, Reads};
+use crate::rehearsal::{Rehearsal, Step, has_content};
 use crate::workload::{Request, RequestExample, ValuesPerReply, Workload, WorkloadInfo, expect_type};
 
 /// The kafka workload, with the messages of Maelstrom: each key is a log, and a message has an offset in it.
@@ -160,6 +161,11 @@ fn by_key(value: &Value) -> Option<Body> {
     let mut entries = if value.is_null() { Body::new() } else { value.as_object()?.clone() };
     entries.retain(|_, entry| !entry.is_null());
     Some(entries)
+}
+
+/// Whether the result of a poll has any message.
+pub(crate) fn has_messages(result: &Value) -> bool {
+    has_content(&result[0][1])
 }
 
 /// The last offset of each log that a poll returned, by key.
@@ -315,6 +321,24 @@ impl Workload for Kafka {
     fn first_reads(&self) -> Vec<Invocation> {
         let from_start = |keys: &[String]| poll(&keys.iter().map(|key| (key.clone(), 0)).collect());
         self.keys.all().chunks(LOGS_AT_ONCE).map(from_start).collect()
+    }
+
+    fn shows_data(&self, result: &Value) -> bool {
+        has_messages(result)
+    }
+
+    fn rehearse(&mut self, rehearsal: &Rehearsal, _rng: &mut Rng) -> Option<Step> {
+        let log = &rehearsal.key;
+        Some(match rehearsal.done.len() {
+            0 => Step::send(invocation("assign", json!([log]))),
+            1 => {
+                self.last_sent += 1;
+                Step::send(invocation("send", json!([["send", log, self.last_sent]])))
+            }
+            2 => Step::send(poll(&[(log.clone(), 0)].into())).shows("the message", has_messages).may_lag(),
+            3 => Step::send(invocation("commit", json!(last_polled(&rehearsal.done[2].1)))),
+            _ => return None,
+        })
     }
 
     fn final_reads(&self) -> Vec<Invocation> {

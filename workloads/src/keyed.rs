@@ -5,6 +5,7 @@ use rashomon_core::rpc::Body;
 use rashomon_core::{Kind, Op, Rng, Time, Value};
 
 use crate::expected::Sets;
+use crate::rehearsal::{Rehearsal, Step, has_content};
 use crate::{Backlog, Request, Sightings, Workload};
 
 /// Maximum number of operations that are generated to find one with a given name.
@@ -47,6 +48,18 @@ pub trait KeyedWorkload: Default + Send + 'static {
     /// The reads for the end of a run. The default is one operation `read` for each key.
     fn final_reads(&self, keys: &Keys) -> Vec<Invocation> {
         keys.all().iter().map(|key| Invocation::new("read", key, Value::Null)).collect()
+    }
+
+    /// See [`Workload::shows_data`].
+    #[doc(hidden)]
+    fn shows_data(result: &Value) -> bool {
+        has_content(result)
+    }
+
+    /// See [`Workload::rehearse`].
+    #[doc(hidden)]
+    fn rehearse(&mut self, _rehearsal: &Rehearsal, _keys: &mut Keys) -> Option<Step> {
+        None
     }
 
     /// See [`Workload::adopt`].
@@ -105,6 +118,14 @@ impl<W: KeyedWorkload> Workload for Keyed<W> {
 
     fn final_reads(&self) -> Vec<Invocation> {
         self.inner.final_reads(&self.keys)
+    }
+
+    fn shows_data(&self, result: &Value) -> bool {
+        W::shows_data(result)
+    }
+
+    fn rehearse(&mut self, rehearsal: &Rehearsal, _rng: &mut Rng) -> Option<Step> {
+        self.inner.rehearse(rehearsal, &mut self.keys)
     }
 
     fn allow_lag(&mut self) {

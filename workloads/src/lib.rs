@@ -43,6 +43,7 @@ mod overwrites;
 mod queue;
 mod records;
 mod register;
+mod rehearsal;
 mod removal_set;
 mod set;
 mod stream;
@@ -79,6 +80,8 @@ pub use no_clients::NoClients;
 pub use queue::Queue;
 pub use records::Records;
 pub use register::Register;
+#[doc(hidden)]
+pub use rehearsal::{Goal, Rehearsal, Step, StepSource};
 pub use removal_set::RemovalSet;
 pub use set::Set;
 pub use stream::Stream;

@@ -8,6 +8,7 @@ use serde_json::json;
 use crate::Field;
 use crate::keyed::KeyedWorkload;
 use crate::options::{self, Reads};
+use crate::rehearsal::{Rehearsal, Step, has_content};
 use crate::workload::{Request, RequestExample, WorkloadInfo, expect_type, list};
 
 /// The lock workload: pieces of work, each under the lock of its key, and reads of what they did.
@@ -68,6 +69,17 @@ impl KeyedWorkload for Lock {
             Invocation::new("work", key, self.last)
         };
         Next::Do(context.thread(), invocation)
+    }
+
+    fn rehearse(&mut self, rehearsal: &Rehearsal, _keys: &mut Keys) -> Option<Step> {
+        match rehearsal.done.len() {
+            0 => {
+                self.last += 1;
+                Some(rehearsal.send("work", self.last))
+            }
+            1 => Some(rehearsal.send("read", Value::Null).shows("the accesses of the work", has_content)),
+            _ => None,
+        }
     }
 
     fn request(&self, invocation: &Invocation) -> Request {

@@ -5,9 +5,10 @@ use std::collections::BTreeSet;
 use rand::RngExt;
 use rashomon_core::generator::{Generator, GeneratorContext, Invocation, Next};
 use rashomon_core::rpc::Body;
-use rashomon_core::{Kind, Op, Phase, Value};
+use rashomon_core::{Kind, Op, Phase, Rng, Value};
 use serde_json::json;
 
+use crate::rehearsal::{Rehearsal, Step};
 use crate::workload::{Request, RequestExample, Workload, WorkloadInfo, expect_type};
 
 /// The workload `lookup`: clients ask every node for the owners of the same keys.
@@ -98,6 +99,14 @@ impl Workload for Lookup {
 
     fn shared_state(&self, read: &Op) -> Value {
         read.value["owner"].clone()
+    }
+
+    fn first_reads(&self) -> Vec<Invocation> {
+        Vec::new()
+    }
+
+    fn rehearse(&mut self, rehearsal: &Rehearsal, _rng: &mut Rng) -> Option<Step> {
+        rehearsal.done.is_empty().then(|| Step::send(Invocation::new("lookup", "0", Value::Null)))
     }
 
     fn final_reads(&self) -> Vec<Invocation> {

@@ -106,10 +106,15 @@ impl OverwriteGuard {
             // The first keys stay, since they have the oldest data.
             self.kept.remove(rng.random_range(MAX_KEPT / 8..MAX_KEPT / 2));
         }
-        let first = keys.first() + WRITE_ONCE_OFFSET;
+        let first = OverwriteGuard::first_key(keys);
         let key = self.created.end.max(first);
         self.created = first..key + 1;
         Some(name(key, keys))
+    }
+
+    /// The number of the first write-once key.
+    pub(crate) fn first_key(keys: &Keys) -> u64 {
+        keys.first() + WRITE_ONCE_OFFSET
     }
 
     fn is_unread(&self, key: &str) -> bool {

@@ -7,6 +7,7 @@ use rashomon_core::{Kind, Op, Rng, Value};
 use crate::Field;
 use crate::expected::Queues;
 use crate::options::{self, Reads};
+use crate::rehearsal::{Rehearsal, Step};
 use crate::workload::{Request, RequestExample, ValuesPerReply, Workload, WorkloadInfo, expect_type};
 
 /// The workloads of queues. They differ in what they expect of the order, and of elements that come out
@@ -146,6 +147,17 @@ impl Workload for Queue {
 
     fn is_write(&self, invocation: &Invocation) -> bool {
         invocation.f == "enqueue"
+    }
+
+    fn rehearse(&mut self, rehearsal: &Rehearsal, _rng: &mut Rng) -> Option<Step> {
+        match rehearsal.done.len() {
+            0 => {
+                self.last_enqueued += 1;
+                Some(rehearsal.send("enqueue", self.last_enqueued))
+            }
+            1 => Some(Step::send(dequeue(&rehearsal.key)).returns(rehearsal.argument(0)).may_lag()),
+            _ => None,
+        }
     }
 
     fn final_reads(&self) -> Vec<Invocation> {

@@ -6,16 +6,17 @@ use std::collections::{BTreeMap, VecDeque};
 use rand::RngExt;
 use rashomon_core::generator::{Generator, GeneratorContext, Invocation, Next};
 use rashomon_core::rpc::{Body, MISSING, Meaning, PENDING};
-use rashomon_core::{Kind, Op, Time, Value};
+use rashomon_core::{Kind, Op, Rng, Time, Value};
 use serde_json::json;
 
+use crate::rehearsal::{Rehearsal, Step};
 use crate::workload::{Request, RequestExample, ValuesPerReply, Workload, WorkloadInfo, expect_type};
 use crate::{Backlog, Field, Register, Sightings};
 
 /// Values begin above this number, so that they differ from serial ids, and are long enough for a title.
 const FIRST: i64 = 1000;
 /// Number of the first write-once keys that are checked for old data.
-const FIRST_READS: i64 = 10;
+const FIRST_READS: i64 = 100;
 /// Number of the latest records that are fetched again after a crash.
 const RECENT: usize = 8;
 /// Maximum number of keys that are read although their write was aborted.
@@ -246,6 +247,19 @@ impl Workload for Records {
     fn first_reads(&self) -> Vec<Invocation> {
         let count = if self.is_write_once { FIRST_READS } else { 0 };
         (1..=count).map(|number| self.fetch(FIRST + self.offset + number)).collect()
+    }
+
+    fn rehearse(&mut self, rehearsal: &Rehearsal, _rng: &mut Rng) -> Option<Step> {
+        match &rehearsal.done[..] {
+            [] => Some(Step::send(self.create())),
+            [(create, _)] => {
+                let value = create.value.clone();
+                let text = format!("the value {value}");
+                let fetch = Step::send(self.fetch(number(create.key.as_ref())?));
+                Some(fetch.shows(text, move |result| *result == value || *result == "done").may_lag())
+            }
+            _ => None,
+        }
     }
 
     fn final_reads(&self) -> Vec<Invocation> {

@@ -14,6 +14,7 @@ use crate::latest::LatestWrites;
 use crate::numbers::Numbers;
 use crate::options::{self, Reads};
 use crate::overwrites::{Access, OverwriteGuard};
+use crate::rehearsal::{Rehearsal, Step};
 use crate::workload::{Request, RequestExample, ValuesPerReply, Workload, WorkloadInfo, expect_type};
 
 /// The register workload.
@@ -44,6 +45,16 @@ pub struct Register {
     cas_count: Option<u64>,
     /// Whether keys and `from` are always integers, as in the requests of Maelstrom.
     has_only_integers: bool,
+}
+
+/// The steps of a rehearsal.
+enum Rehearsed {
+    ReadNothing,
+    Write,
+    ReadValue,
+    Cas,
+    Delete,
+    ReadDeleted,
 }
 
 const READS: WorkloadOption = Reads.of(50, (10, 90));
@@ -332,6 +343,36 @@ impl Workload for Register {
 
     fn keys(&mut self) -> Option<&mut Keys> {
         Some(&mut self.keys)
+    }
+
+    fn first_extra_key(&self) -> Option<u64> {
+        self.guard.as_ref().map(|_| OverwriteGuard::first_key(&self.keys))
+    }
+
+    fn rehearse(&mut self, rehearsal: &Rehearsal, rng: &mut Rng) -> Option<Step> {
+        let (has_cas, has_deletes) = (self.has_cas, self.deletes > 0);
+        // Maelstrom lets a program answer the read of a missing key with any error.
+        let reads_nothing = !self.has_only_integers;
+        let steps = [
+            reads_nothing.then_some(Rehearsed::ReadNothing),
+            Some(Rehearsed::Write),
+            Some(Rehearsed::ReadValue),
+            has_cas.then_some(Rehearsed::Cas),
+            has_deletes.then_some(Rehearsed::Delete),
+            has_deletes.then_some(Rehearsed::ReadDeleted),
+        ];
+        // This is the value of the write, or that of the read which has shown it.
+        let written = || rehearsal.result(rehearsal.done.len() - 1);
+        let read = || rehearsal.send("read", Value::Null);
+        Some(match steps.into_iter().flatten().nth(rehearsal.done.len())? {
+            Rehearsed::ReadNothing => read(),
+            Rehearsed::Write => rehearsal.send("write", self.numbers.draw(rng)),
+            Rehearsed::ReadValue if self.may_be_stale => read().returns(written()).may_lag(),
+            Rehearsed::ReadValue => read().returns(written()),
+            Rehearsed::Cas => rehearsal.send("cas", vec![written().clone(), self.numbers.draw(rng).into()]),
+            Rehearsed::Delete => rehearsal.send("delete", Value::Null),
+            Rehearsed::ReadDeleted => read().shows("a missing key", Value::is_null),
+        })
     }
 
     fn final_reads(&self) -> Vec<Invocation> {

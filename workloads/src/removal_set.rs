@@ -10,6 +10,7 @@ use rashomon_core::{Kind, Op, Phase, Rng, Value};
 use crate::expected::Sets;
 use crate::keyed::KeyedWorkload;
 use crate::options::{self, Reads};
+use crate::rehearsal::{Rehearsal, Step, has_element};
 use crate::workload::{Request, RequestExample, ValuesPerReply, Workload, WorkloadInfo, expect_type};
 use crate::{Field, Set, Sightings};
 
@@ -156,6 +157,24 @@ impl Workload for RemovalSet {
 
     fn shared_state(&self, read: &Op) -> Value {
         Sets::state(read)
+    }
+
+    fn rehearse(&mut self, rehearsal: &Rehearsal, _rng: &mut Rng) -> Option<Step> {
+        let read = || rehearsal.send("read", Value::Null);
+        match rehearsal.done.len() {
+            0 => {
+                self.last_added += 1;
+                Some(rehearsal.send("add", self.last_added))
+            }
+            1 => Some(read().lists(rehearsal.argument(0)).may_lag()),
+            2 => Some(rehearsal.send("remove", rehearsal.argument(0).clone())),
+            3 => {
+                let element = rehearsal.argument(0).clone();
+                let text = format!("a list without {element}");
+                Some(read().shows(text, move |list| !has_element(list, &element)).may_lag())
+            }
+            _ => None,
+        }
     }
 
     fn final_reads(&self) -> Vec<Invocation> {

@@ -7,6 +7,7 @@ use rashomon_core::rpc::Body;
 use crate::Field;
 use crate::keyed::KeyedWorkload;
 use crate::options::{self, Reads};
+use crate::rehearsal::{Rehearsal, Step};
 use crate::workload::{Request, RequestExample, ValuesPerReply, WorkloadInfo, expect_type, list};
 
 /// The set workload: an acknowledged element must be in every later read.
@@ -64,6 +65,17 @@ impl KeyedWorkload for Set {
 
     fn read_back(&self, write: &Invocation) -> Option<Invocation> {
         Some(Invocation::new("read", write.key.clone()?, Value::Null))
+    }
+
+    fn rehearse(&mut self, rehearsal: &Rehearsal, _keys: &mut Keys) -> Option<Step> {
+        match rehearsal.done.len() {
+            0 => {
+                self.last_added += 1;
+                Some(rehearsal.send("add", self.last_added))
+            }
+            1 => Some(rehearsal.send("read", Value::Null).lists(rehearsal.argument(0)).may_lag()),
+            _ => None,
+        }
     }
 
     fn request(&self, invocation: &Invocation) -> Request {

@@ -11,6 +11,7 @@ use serde_json::json;
 
 use crate::Field;
 use crate::lines::{FlatMap, Lines, is_processed};
+use crate::rehearsal::{Rehearsal, Step};
 use crate::workload::{Request, RequestExample, Workload, WorkloadInfo, expect_type, is_integers, list};
 
 const PARTITIONS: usize = 4;
@@ -249,8 +250,7 @@ impl Stream {
             items(&page["processed"]).for_each(|row| lines.on_processed(row));
         }
         self.cursors[pass] = page["cursor"].as_u64().unwrap_or_default();
-        let is_empty =
-            ["counts", "windows", "late", "processed"].iter().all(|output| page[output].get(0).is_none());
+        let is_empty = !has_output(page);
         self.has_progressed |= !is_empty;
         if let Some(closing) = self.closing.as_mut().filter(|_| pass == 1) {
             // A long output takes long to read, so the deadline is for each page.
@@ -269,6 +269,10 @@ fn job_command(f: &'static str, rng: &mut Rng) -> Invocation {
 
 fn items(list: &Value) -> impl Iterator<Item = &Value> {
     list.as_array().into_iter().flatten()
+}
+
+fn has_output(page: &Value) -> bool {
+    ["counts", "windows", "late", "processed"].iter().any(|output| page[output].get(0).is_some())
 }
 
 fn pass_of(value: &Value) -> Option<usize> {
@@ -373,6 +377,18 @@ impl Workload for Stream {
     fn close(&mut self, timeout: Duration) -> bool {
         self.closing = Some(Closing { timeout, ..Closing::default() });
         true
+    }
+
+    fn shows_data(&self, result: &Value) -> bool {
+        has_output(result)
+    }
+
+    fn rehearse(&mut self, rehearsal: &Rehearsal, _rng: &mut Rng) -> Option<Step> {
+        match rehearsal.done.len() {
+            0 => Some(Step::of_load("emit")),
+            1 => Some(Step::of_load("results").shows("some output", has_output).may_lag()),
+            _ => None,
+        }
     }
 
     fn final_reads(&self) -> Vec<Invocation> {

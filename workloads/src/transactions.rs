@@ -13,6 +13,7 @@ use crate::expected::Versions;
 use crate::numbers::Numbers;
 use crate::options::{self, Reads};
 use crate::overwrites::{Access, OverwriteGuard};
+use crate::rehearsal::{Rehearsal, Step, has_content, has_element};
 use crate::workload::{Request, RequestExample, ValuesPerReply, Workload, WorkloadInfo, expect_type};
 
 /// The workloads of transactions: a list of micro-ops `[f, key, value]`, which take effect together.
@@ -252,6 +253,28 @@ impl Workload for Transactions {
 
     fn is_behind(&self, _invocation: &Invocation, completion: &Op) -> bool {
         self.expected.as_ref().is_some_and(|expected| expected.is_behind(completion))
+    }
+
+    fn shows_data(&self, result: &Value) -> bool {
+        micro_ops(result).iter().any(|micro_op| has_content(&micro_op[2]))
+    }
+
+    fn first_extra_key(&self) -> Option<u64> {
+        self.guard.as_ref().map(|_| OverwriteGuard::first_key(&self.keys))
+    }
+
+    fn rehearse(&mut self, rehearsal: &Rehearsal, rng: &mut Rng) -> Option<Step> {
+        let send = |micro_op| Step::send(transaction(vec![micro_op]));
+        match rehearsal.done.len() {
+            0 => Some(send(json!([self.write, number(&rehearsal.key), self.numbers.draw(rng)]))),
+            1 => {
+                let value = rehearsal.argument(0)[0][2].clone();
+                let text = format!("a read with the value {value}");
+                let has_value = move |txn: &Value| txn[0][2] == value || has_element(&txn[0][2], &value);
+                Some(send(read(&rehearsal.key)).shows(text, has_value).may_lag())
+            }
+            _ => None,
+        }
     }
 
     fn final_reads(&self) -> Vec<Invocation> {

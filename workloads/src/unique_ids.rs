@@ -2,8 +2,9 @@
 
 use rashomon_core::generator::{Generator, GeneratorContext, Invocation, Next};
 use rashomon_core::rpc::Body;
-use rashomon_core::{Op, Value};
+use rashomon_core::{Op, Rng, Value};
 
+use crate::rehearsal::{Rehearsal, Step};
 use crate::workload::{Request, RequestExample, Workload, WorkloadInfo, expect_type};
 
 /// The unique-ids workload: no two requests get the same id. The messages are those of Maelstrom.
@@ -52,6 +53,14 @@ impl Workload for UniqueIds {
             None | Some(Value::Null) => Err("generate_ok without an id".to_owned()),
             Some(id) => Ok(id.clone()),
         }
+    }
+
+    fn first_reads(&self) -> Vec<Invocation> {
+        Vec::new()
+    }
+
+    fn rehearse(&mut self, rehearsal: &Rehearsal, _rng: &mut Rng) -> Option<Step> {
+        rehearsal.done.is_empty().then(|| Step::send(generate()))
     }
 
     /// One more id from each node, which shows that the node works again.

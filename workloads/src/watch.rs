@@ -5,11 +5,12 @@ use std::collections::{BTreeMap, BTreeSet};
 use rand::RngExt;
 use rashomon_core::generator::{Generator, GeneratorContext, Invocation, Next};
 use rashomon_core::rpc::Body;
-use rashomon_core::{Kind, Op, Value};
+use rashomon_core::{Kind, Op, Rng, Value};
 use serde_json::json;
 
 use crate::Field;
 use crate::numbers::Numbers;
+use crate::rehearsal::{Rehearsal, Step, has_content};
 use crate::workload::{Request, RequestExample, Workload, WorkloadInfo, expect_type, list};
 
 /// The watch workload: every client writes and deletes keys, reads all of them, and watches them.
@@ -157,6 +158,29 @@ impl Workload for Watch {
 
     fn is_write(&self, invocation: &Invocation) -> bool {
         invocation.f == "put"
+    }
+
+    fn first_reads(&self) -> Vec<Invocation> {
+        vec![invocation("range", Value::Null)]
+    }
+
+    fn shows_data(&self, result: &Value) -> bool {
+        has_content(&result["kvs"])
+    }
+
+    fn rehearse(&mut self, rehearsal: &Rehearsal, rng: &mut Rng) -> Option<Step> {
+        let key = format!("k{KEYS}");
+        Some(match rehearsal.done.len() {
+            0 => Step::send(invocation("put", json!([key, self.numbers.draw(rng)]))),
+            1 => {
+                let range = Step::send(invocation("range", Value::Null));
+                range.shows(format!("the key {key}"), move |range| has_content(&range["kvs"][&key]))
+            }
+            2 => Step::send(invocation("delete", key)),
+            // A compaction spares only the revisions that the workload's clients still need.
+            3 => Step::of_load("watch").shows("an event", has_content),
+            _ => return None,
+        })
     }
 
     fn final_reads(&self) -> Vec<Invocation> {

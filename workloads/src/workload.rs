@@ -7,6 +7,7 @@ use rashomon_core::rpc::Body;
 pub use rashomon_core::rpc::RequestExample;
 use rashomon_core::{Kind, NodeId, Op, ParseError, Rng, Value};
 
+use crate::rehearsal::{Rehearsal, Step, has_content};
 use crate::{
     AckQueue, AppendOnly, Backlog, Bank, Batch, Cluster, Consensus, ConsumerGroup, Counter, Echo, Effects,
     Election, EventualCounter, EventualSet, Field, Files, Kafka, Lock, Lookup, Mutex, Queue, Records,
@@ -164,6 +165,25 @@ pub trait Workload: Generator<Invocation> {
     #[doc(hidden)]
     fn first_reads(&self) -> Vec<Invocation> {
         self.final_reads()
+    }
+
+    /// Whether the result of one of the [first reads](Self::first_reads) differs from the initial state.
+    #[doc(hidden)]
+    fn shows_data(&self, result: &Value) -> bool {
+        has_content(result)
+    }
+
+    /// The number of the first key that is written outside the sequence of [`keys`](Self::keys), if any is.
+    #[doc(hidden)]
+    fn first_extra_key(&self) -> Option<u64> {
+        None
+    }
+
+    /// The next step of a rehearsal, or `None` after the last. A step that has not worked is asked for again,
+    /// and must then write a new value.
+    #[doc(hidden)]
+    fn rehearse(&mut self, _rehearsal: &Rehearsal, _rng: &mut Rng) -> Option<Step> {
+        None
     }
 
     /// The operations with which these clients give up their [state](Self::has_state) before the final reads.
@@ -626,8 +646,9 @@ mod tests {
              `register`, `read-write`, `many-registers` and `cache`, the option `deletes` is the share of \
              deletes among the changes, from {allowed}. The request is `{request}`, and its reply `{reply}`. \
              A deleted register reads as `null`.\n\n\
-             A system gets no deletes unless it opts in. In a system file, [define the request](clients.md#deletes) \
-             and set `workload-options.deletes = \"10%\"` in `[defaults]`; a built-in `base` does not pass that on. \
+             If a system file [defines the request](clients.md#deletes), the share is 10% by default. A built-in \
+             `base` does not pass that on. For such a file, or for a client program, set \
+             `workload-options.deletes = \"10%\"` in `[defaults]`. \
              A system in Rust sets `deletes` in its `SystemInfo`, and sweeps then vary the share. The measured runs \
              of `compare` have deletes only if `--set` or a plan file asks for them. Programs for Maelstrom never \
              get one.\n"

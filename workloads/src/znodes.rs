@@ -5,11 +5,12 @@ use std::collections::{BTreeMap, BTreeSet};
 use rand::RngExt;
 use rashomon_core::generator::{Generator, GeneratorContext, Invocation, Next};
 use rashomon_core::rpc::{Body, ErrorCode};
-use rashomon_core::{Kind, Op, Value};
+use rashomon_core::{Kind, Op, Rng, Value};
 use serde_json::json;
 
 use crate::Field;
 use crate::numbers::Numbers;
+use crate::rehearsal::{Rehearsal, Step, has_content};
 use crate::workload::{Request, RequestExample, Workload, WorkloadInfo, expect_type};
 
 /// The workload: every client has a session, in which it changes a few nodes, reads them, and watches them.
@@ -287,6 +288,32 @@ impl Workload for Znodes {
 
     fn is_write(&self, invocation: &Invocation) -> bool {
         matches!(&*invocation.f, "create" | "set")
+    }
+
+    fn shows_data(&self, result: &Value) -> bool {
+        has_content(&result["node"])
+    }
+
+    fn rehearse(&mut self, rehearsal: &Rehearsal, rng: &mut Rng) -> Option<Step> {
+        let client = self.clients.entry(rehearsal.thread).or_default().known();
+        let path = format!("/r{}", rehearsal.thread);
+        let send = |f, fields| Step::send(invocation(f, fields));
+        Some(match rehearsal.done.len() {
+            0 => Step::send(self.connect(rehearsal.thread)),
+            1 => {
+                let value = self.numbers.draw(rng);
+                send("create", json!({ "path": path, "value": value, "mode": "ephemeral", "client": client }))
+            }
+            2 => send("get", json!({ "path": path, "watch": false, "client": client }))
+                .shows("the node", |reply| has_content(&reply["node"])),
+            3 => {
+                let value = self.numbers.draw(rng);
+                send("set", json!({ "path": path, "value": value, "version": 0, "client": client }))
+            }
+            4 => send("sync", json!({ "client": client })),
+            5 => send("delete", json!({ "path": path, "version": null, "client": client })),
+            _ => return None,
+        })
     }
 
     fn final_reads(&self) -> Vec<Invocation> {

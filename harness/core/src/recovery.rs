@@ -32,6 +32,8 @@ pub enum Signal {
     OperationAt(Cow<'static, str>, NodeId),
     /// All requests of the workload together. Their share of errors must be the expected one.
     Requests,
+    /// Each step of the workload's rehearsal works. A refusal is an error here.
+    Rehearsal,
     /// The node passes its own health check.
     Health(NodeId),
     /// The reads at the end of the run succeed through this node.
@@ -70,6 +72,7 @@ impl fmt::Display for Signal {
             Signal::Writes => f.write_str("writes"),
             Signal::OperationAt(name, node) => write!(f, "`{name}` at {node}"),
             Signal::Requests => f.write_str("requests"),
+            Signal::Rehearsal => f.write_str("the rehearsal"),
             Signal::Health(node) => write!(f, "health check of {node}"),
             Signal::FinalReads(node) => write!(f, "final reads through {node}"),
             Signal::Scenario => f.write_str("requests of the scenario"),

@@ -13,6 +13,7 @@ use rashomon_core::rpc::Body;
 use rashomon_core::{Kind, Op, ParseError, Rng, Time, Value};
 use serde_json::json;
 
+use crate::rehearsal::{Rehearsal, Step};
 use crate::workload::{Request, Workload, expect_type, is_integers, list};
 
 /// The time between two requests for one job.
@@ -321,6 +322,10 @@ impl Workload for Batch {
             mark => *mark = Value::Null,
         }
         invocation
+    }
+
+    fn rehearse(&mut self, rehearsal: &Rehearsal, _rng: &mut Rng) -> Option<Step> {
+        ["submit", "status"].get(rehearsal.done.len()).copied().map(Step::of_load)
     }
 
     fn final_reads(&self) -> Vec<Invocation> {

@@ -11,9 +11,10 @@ use std::time::Duration;
 use rand::RngExt;
 use rashomon_core::generator::{Generator, GeneratorContext, Invocation, Next};
 use rashomon_core::rpc::Body;
-use rashomon_core::{Kind, NodeId, Op, Time, Value};
+use rashomon_core::{Kind, NodeId, Op, Rng, Time, Value};
 use serde_json::json;
 
+use crate::rehearsal::{Rehearsal, Step, has_content};
 use crate::{Request, RequestExample, Workload, WorkloadInfo};
 use closing::Closing;
 
@@ -125,6 +126,10 @@ impl Knowledge {
 
 fn rows<'v>(reply: &'v Value, field: &str) -> impl Iterator<Item = &'v Value> + Clone + use<'v> {
     reply[field].as_array().into_iter().flatten()
+}
+
+fn has_instances(list: &Value) -> bool {
+    has_content(&list["instances"])
 }
 
 /// Scales and updates apps, lists their instances, and inspects the workers.
@@ -288,6 +293,19 @@ impl Workload for Cluster {
             Closing::of_typed(timeout, &mut self.knowledge, &self.typed)
         });
         true
+    }
+
+    fn shows_data(&self, result: &Value) -> bool {
+        has_instances(result)
+    }
+
+    fn rehearse(&mut self, rehearsal: &Rehearsal, _rng: &mut Rng) -> Option<Step> {
+        match rehearsal.done.len() {
+            0 => Some(Step::of_load("apply")),
+            1 => Some(Step::of_load("list").shows("an instance", has_instances).may_lag()),
+            2 => Some(Step::of_load("inspect")),
+            _ => None,
+        }
     }
 
     fn final_reads(&self) -> Vec<Invocation> {

@@ -10,10 +10,11 @@ use std::time::Duration;
 use rand::RngExt;
 use rashomon_core::generator::{Generator, GeneratorContext, Invocation, Next};
 use rashomon_core::rpc::Body;
-use rashomon_core::{Kind, NodeId, Op, Value};
+use rashomon_core::{Kind, NodeId, Op, Rng, Value};
 use serde_json::json;
 
 use crate::Field;
+use crate::rehearsal::{Rehearsal, Step, has_content};
 use crate::workload::{Request, RequestExample, Workload, WorkloadInfo, expect_type, list};
 use balanced::Balanced;
 use meshed::Meshed;
@@ -80,6 +81,10 @@ fn closing(mut invocation: Invocation) -> Invocation {
 
 fn ledger(from: u64, backend: Option<NodeId>) -> Invocation {
     invocation("ledger", json!({"from": from}), backend)
+}
+
+fn has_entries(page: &Value) -> bool {
+    has_content(&page["entries"])
 }
 
 /// The position of a node, given by its name.
@@ -345,6 +350,18 @@ impl Workload for Effects {
         }
         self.is_closing = true;
         true
+    }
+
+    fn shows_data(&self, result: &Value) -> bool {
+        has_entries(result)
+    }
+
+    fn rehearse(&mut self, rehearsal: &Rehearsal, _rng: &mut Rng) -> Option<Step> {
+        match rehearsal.done.len() {
+            0 => Some(Step::of_load("call")),
+            1 => Some(Step::of_load("ledger").shows("an entry", has_entries).may_lag()),
+            _ => None,
+        }
     }
 
     fn final_reads(&self) -> Vec<Invocation> {

@@ -9,11 +9,12 @@ use rand::RngExt;
 use rand::seq::IndexedRandom;
 use rashomon_core::generator::{Generator, GeneratorContext, Invocation, Keys, Next, WorkloadOption};
 use rashomon_core::rpc::Body;
-use rashomon_core::{Kind, NodeId, Op, Time, Value};
+use rashomon_core::{Kind, NodeId, Op, Rng, Time, Value};
 use serde_json::json;
 
 use crate::Field;
 use crate::options;
+use crate::rehearsal::{Rehearsal, Step};
 use crate::workload::{Request, RequestExample, Workload, WorkloadInfo, expect_type};
 use last_acquires::LastAcquires;
 
@@ -234,6 +235,20 @@ impl Workload for Mutex {
 
     fn is_write(&self, invocation: &Invocation) -> bool {
         invocation.f == "acquire"
+    }
+
+    fn rehearse(&mut self, rehearsal: &Rehearsal, _rng: &mut Rng) -> Option<Step> {
+        match &rehearsal.done[..] {
+            [] => {
+                let mut acquire = Invocation::new("acquire", rehearsal.key.as_str(), Value::Null);
+                self.adopt(rehearsal.thread, &mut acquire).ok()?;
+                Some(Step::send(acquire))
+            }
+            [(acquire, granted)] => {
+                Some(Step::send(Invocation { f: "release".into(), node: node(granted), ..acquire.clone() }))
+            }
+            _ => None,
+        }
     }
 
     /// A lock cannot be read.

@@ -144,9 +144,16 @@ impl Keys {
     }
 
     fn create(&mut self, position: usize) -> Key {
+        let name = self.spare();
+        self.positions.insert(name.clone(), position);
+        Key { name, ops: 0, infos: 0 }
+    }
+
+    /// A new key that is never drawn. It is among [`Keys::all`].
+    #[doc(hidden)]
+    pub fn spare(&mut self) -> String {
         let name = format!("{:01$}", self.first + self.created, self.option(MixOption::KeyLength) as usize);
         self.created += 1;
-        self.positions.insert(name.clone(), position);
         if self.all.len() as u64 == MAX_REMEMBERED {
             // Keep an evenly spaced sample of the older keys.
             let latest = self.created - MAX_REMEMBERED / 2;
@@ -155,7 +162,7 @@ impl Keys {
             self.all.retain(|name| name.parse().is_ok_and(|number: u64| is_kept(number - self.first)));
         }
         self.all.push(name.clone());
-        Key { name, ops: 0, infos: 0 }
+        name
     }
 
     fn retire(&mut self, position: usize) {

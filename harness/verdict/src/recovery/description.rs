@@ -76,6 +76,7 @@ pub(super) fn symptom(
         Signal::InterruptedKeys => {
             format!("a write failed during or after a fault, and its key accepted no write for {seconds}")
         }
+        Signal::Rehearsal => format!("a step of the rehearsal did not work for {seconds}"),
         Signal::Writes => format!("no write succeeded for {seconds}"),
         Signal::Requests | Signal::FinalReads(_) | Signal::Scenario => {
             format!("no request succeeded for {seconds}")

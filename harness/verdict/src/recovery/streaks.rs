@@ -77,7 +77,7 @@ pub(super) fn judge(timeline: &Timeline, series: &Series) -> State {
 
 /// Whether a healthy system may fail this signal now and then.
 fn may_fail_by_chance(series: &Series) -> bool {
-    series.signal.is_of_requests() || matches!(series.signal, Signal::Health(_))
+    series.signal.is_of_requests() || matches!(series.signal, Signal::Rehearsal | Signal::Health(_))
 }
 
 /// Whether so many errors in a row are too many to be chance in a recovered system.
