@@ -6,6 +6,7 @@ use std::time::{Duration, Instant};
 
 use rashomon_core::client::Policy;
 use rashomon_core::erased::ProbeParser;
+use rashomon_core::rpc::Body;
 use rashomon_core::{
     AnyProbe, AnySystem, DiskKind, FabricKind, FaultKind, Map, NodeId, Protocol, Roles, RunId, Seed, System,
     Time, Value, WorldError,
@@ -62,6 +63,8 @@ pub struct Config {
     pub bugs: Vec<String>,
     /// The options of the system that the plan sets.
     pub options: Map<String, Value>,
+    /// A request of the workload that only reads. It must not succeed before the nodes have started.
+    pub first_read: Option<Body>,
     /// The time limits and retries of clients.
     pub policy: Policy,
     /// Whether a client may make more than one attempt for an operation.
@@ -123,6 +126,7 @@ impl Config {
             defers_setup: false,
             bugs: Vec::new(),
             options: Map::new(),
+            first_read: None,
             policy: Policy::default(),
             retries: true,
             pipes: None,

@@ -5,9 +5,13 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
+use rashomon_adapters::transcript::Transcript;
 use rashomon_adapters::{ClientProtocol, SharedState};
 use rashomon_core::client::Policy;
-use rashomon_core::{ActiveClock, Call, Disruption, Event, FaultId, Impact, NodeId, Time, World, WorldError};
+use rashomon_core::rpc::Body;
+use rashomon_core::{
+    ActiveClock, Call, Disruption, Event, Exchange, FaultId, Impact, NodeId, Time, World, WorldError,
+};
 use rashomon_net::Network;
 use rashomon_net::pipes::Pipes;
 use rashomon_process::clock::Clock;
@@ -19,6 +23,7 @@ use rashomon_process::trace::Tracer;
 use rashomon_system_file::NodeContext;
 use tokio::runtime::{Builder, Runtime};
 use tokio::sync::oneshot;
+use tokio::task::JoinSet;
 use tokio::time::timeout;
 
 use crate::command::ClientEnvironment;
@@ -117,6 +122,31 @@ impl Clients {
         let server = server.map_err(|reason| WorldError::Node { node: context.node, reason })?;
         self.pool.replace_server(context.node, server);
         Ok(())
+    }
+
+    /// Sends a request to a separate copy of the client program of each of these nodes, and returns a success
+    /// if there is one. No call is affected.
+    pub fn probe<'a>(
+        &self,
+        nodes: impl Iterator<Item = NodeContext<'a>>,
+        mut request: Body,
+    ) -> Option<(NodeId, Exchange)> {
+        request.extend(
+            [("session", 0), ("sequence", 1), ("msg_id", 1)]
+                .map(|(name, number)| (name.to_owned(), number.into())),
+        );
+        let mut probes = JoinSet::new();
+        for context in nodes {
+            if let Ok(AnyServer::Command(client)) = program_server(context, &self.settings, &self.shared) {
+                let (node, request) = (context.node, request.clone());
+                let probe = async move {
+                    let (is_served, transcript) = Transcript::record(client.probe(&request)).await;
+                    Some((node, transcript.exchange().filter(|_| is_served)?))
+                };
+                probes.spawn_on(probe, self.runtime.handle());
+            }
+        }
+        self.run_until(probes.join_all()).into_iter().flatten().min_by_key(|(node, _)| *node)
     }
 
     /// Runs the open calls until `end` is complete, and returns its result.

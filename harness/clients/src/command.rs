@@ -20,6 +20,7 @@ use rashomon_core::rpc::{Body, ErrorCode, Meaning, RpcError};
 use rashomon_core::{Time, Value};
 use rashomon_linux::tree;
 use rashomon_net::pipes::Pipes;
+use rashomon_process::activity::Activity;
 use rashomon_process::clock::Clock;
 use rashomon_process::logging::OrLog;
 use rashomon_process::machine::Machine;
@@ -141,6 +142,26 @@ impl CommandClient {
         };
         let has_lost_copy = had_copy && !self.processes().owned.contains_key(&session(request));
         Tried { has_lost_copy, ..attempt.into() }
+    }
+
+    /// Whether a new copy serves this request. A client may wait long for its server, so this gives up as soon
+    /// as the copy is idle. Errors are expected, and are not logged.
+    pub(super) async fn probe(self, request: &Body) -> bool {
+        let Ok(mut process) = (CommandClient { log: "/dev/null".into(), ..self }).spawn() else {
+            return false;
+        };
+        let mut activity = Activity::below(vec![process.child.id().cast_signed()]);
+        let mut attempt = pin!(async {
+            json_lines::send(&mut process.stdin, request).await?;
+            json_lines::receive(&mut process.stdout, &mut process.input, json_lines::number(request)).await
+        });
+        loop {
+            match timeout(Activity::INTERVAL, &mut attempt).await {
+                Ok(Ok(attempt)) => return matches!(attempt.or_missing_key(request), Attempt::Reply(_)),
+                Err(_) if activity.is_starting() => {}
+                Ok(Err(_)) | Err(_) => return false,
+            }
+        }
     }
 
     /// Like [`Self::request`] if no copy is free. The timeout begins when a copy has taken the request.

@@ -26,6 +26,7 @@ pub mod machine;
 pub mod open_files;
 pub mod poller;
 pub mod privileges;
+pub mod activity;
 pub mod sockets;
 
 pub mod config;

@@ -31,6 +31,16 @@ pub fn may_listen(supervisor: i32) -> bool {
     processes.into_iter().any(|pid| listens(pid).unwrap_or(true))
 }
 
+/// Whether a process below this supervisor has a socket of any kind, or cannot be inspected.
+pub fn may_have_socket(supervisor: i32) -> bool {
+    let Ok(processes) = tree::descendants(supervisor) else { return true };
+    let is_socket = |file: PathBuf| file.to_string_lossy().starts_with("socket:");
+    processes.into_iter().any(|pid| match fs::read_dir(format!("/proc/{pid}/fd")) {
+        Ok(links) => links.flatten().flat_map(|link| fs::read_link(link.path())).any(is_socket),
+        Err(error) => error.kind() != io::ErrorKind::NotFound,
+    })
+}
+
 fn listens(pid: i32) -> io::Result<bool> {
     let files = fs::read_dir(format!("/proc/{pid}/fd"))?.map(|entry| fs::read_link(entry?.path()));
     let files: BTreeSet<PathBuf> = files.collect::<io::Result<_>>()?;

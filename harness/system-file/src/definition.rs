@@ -131,7 +131,7 @@ pub struct Program {
     pub setup_timeout: Option<Duration>,
     /// How clients send requests.
     pub client: ClientProtocol,
-    /// The file and the line of `[client]`.
+    /// The file and the line of the table in `[client]`.
     pub client_place: Option<String>,
     /// The user's own test suite, from `[tests]`.
     pub tests: Option<super::TestSuite>,

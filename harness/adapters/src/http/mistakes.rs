@@ -6,7 +6,9 @@
 
 use std::time::Instant;
 
+use hyper::StatusCode;
 use hyper::header::HeaderValue;
+use rashomon_core::Value;
 use rashomon_core::client::Attempt;
 use rashomon_core::rpc::{ErrorCode, RpcError};
 
@@ -54,6 +56,9 @@ impl Http {
         let is_listed = self.client.fail.contains(&status);
         let is_login = kind == LOGIN && self.session.is_some();
         let is_custom = expressed.known.is_open;
+        if self.client.fail.contains(&404) && expressed.reads_value() && !expressed.is_fetch() && !is_custom {
+            self.record_absence(kind, reply, result);
+        }
         let error = match result {
             Ok(Attempt::Reply(_) | Attempt::Error(RpcError { code: ErrorCode::PreconditionFailed, .. })) => {
                 return self.shared.accept(kind, self.address);
@@ -80,13 +85,24 @@ impl Http {
                 self.shared.redirect(kind, self.address, text.clone());
                 text
             }
-            404 if is_listed && expressed.reads_value() => format!(
-                "{}: {reply}\nWith 404 in `fail`, a read of a key that does not exist fails. Remove it; a `cas` \
-                 and a `delete` do not need it.",
-                self.client.fail_place
-            ),
             _ => return,
         };
         self.shared.reject(kind, text, Instant::now());
+    }
+
+    /// Records whether a read can show that a key does not exist, although 404 means a failure.
+    fn record_absence(&self, kind: &str, reply: &HttpReply<'_>, result: &Result<Attempt, Attempt>) {
+        let kind = format!("{kind} of a missing key");
+        let is_nothing = |value: &Value| value.is_null() || value.as_array().is_some_and(Vec::is_empty);
+        if matches!(result, Ok(Attempt::Reply(body)) if body.get("value").is_none_or(is_nothing)) {
+            self.shared.accept(&kind, self.address);
+        } else if reply.status == StatusCode::NOT_FOUND {
+            let advice = "Remove 404 from `fail`. A `cas` and a `delete` do not need it.";
+            self.shared.reject(
+                &kind,
+                format!("{}: {reply}\n{advice}", self.client.fail_place),
+                Instant::now(),
+            );
+        }
     }
 }

@@ -45,6 +45,23 @@ fn a_server_of_the_user_gets_no_request() {
 }
 
 #[test]
+fn a_client_program_that_needs_no_node_gets_no_write() {
+    let client = "workloads = ['read-write']\n\
+                  client.command.command = \"sh -c 'tee -a requests | test-store correct lines'\"";
+    let folder = store::folder(client, "");
+    run(&folder, TEST).exits(254).logs("a read succeeded before any node had started").logs(r#""code":20"#);
+    assert!(!fs::read_to_string(folder.path().join("requests")).unwrap().contains("write"));
+}
+
+#[test]
+fn a_client_program_may_be_the_store_of_a_placeholder() {
+    let node = "node = { command = 'sleep 600', ready = { command = 'true' } }";
+    let client = "client.command.command = 'test-store correct lines'";
+    let folder = store::folder(&format!("nodes = 1\nworkloads = ['read-write']\n{node}\n{client}"), "");
+    run(&folder, TEST).exits(0);
+}
+
+#[test]
 fn a_unix_socket_of_the_user_is_not_taken_for_the_node() {
     let folder = store::folder("node.ready = { command = 'true --socket=db.sock' }", "");
     let _server = UnixListener::bind(folder.path().join("db.sock")).unwrap();

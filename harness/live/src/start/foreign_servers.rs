@@ -2,6 +2,9 @@
 //!
 //! The harness would take such a server for its node, and overwrite its data. On the `tun` network, each node
 //! has ports of its own, but Unix sockets are files, which all networks share.
+//!
+//! Only the addresses that the system file names are tried. [`foreign_replies`](super::foreign_replies) finds
+//! the others, but only if the workload has a read that the other server can answer without `setup`.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
@@ -106,18 +109,15 @@ fn tcp_addresses(
     if let Some(NodeCondition::Tcp(url) | NodeCondition::Http(url, _)) = &role.ready {
         found.push(("`ready`", probe::resolve(&context.expand(url))));
     }
-    let own = context.process().into_iter().flat_map(|process| &process.command.words);
-    let own = own.map(|word| context.expand(word)).collect::<Vec<_>>().join(" ");
     let texts =
         commands.iter().map(|(key, words)| (*key, words.join(" "))).chain([("`peer`", context.peer())]);
-    found.extend(texts.map(|(key, text)| (key, addresses_in(&text, &own))));
+    found.extend(texts.map(|(key, text)| (key, addresses_in(&text))));
     found.into_iter().flat_map(|(key, all)| all.into_iter().map(move |address| (key, address))).collect()
 }
 
-/// The addresses in a command. A number is a port if it follows a host or an option such as `--port`, or if
-/// the node's `own` command has it too. A port without a host is at the hosts of the command, or at
-/// localhost.
-fn addresses_in(command: &str, own: &str) -> Vec<SocketAddr> {
+/// The addresses in a command. A number is a port if it follows a host or an option such as `--port`. A port
+/// without a host is at the hosts of the command, or at localhost.
+fn addresses_in(command: &str) -> Vec<SocketAddr> {
     let command = command.replace("[::1]", "localhost");
     let words = tokens(&command);
     let mut hosts: Vec<IpAddr> = words.iter().flat_map(|word| host(word)).collect();
@@ -130,7 +130,7 @@ fn addresses_in(command: &str, own: &str) -> Vec<SocketAddr> {
         let is_unprivileged = port >= FIRST_UNPRIVILEGED;
         let is_option = before.eq_ignore_ascii_case("-p") || before.to_ascii_lowercase().ends_with("port");
         let mut ips = host(before);
-        if ips.is_empty() && is_unprivileged && (is_option || tokens(own).contains(word)) {
+        if ips.is_empty() && is_unprivileged && is_option {
             ips.clone_from(&hosts);
         }
         if is_unprivileged || command.contains(&format!("{before}:{port}")) {
@@ -179,10 +179,10 @@ mod tests {
             ("client 127.1.2.1 7000 5000", "127.1.2.1:7000"),
             ("client --port=7000 --host 127.1.2.1 --timeout 5000", "127.1.2.1:7000"),
             ("sh -c redis-cli -p 7000 ping", "127.0.0.1:7000 [::1]:7000"),
-            ("client 9000", "127.0.0.1:9000 [::1]:9000"),
+            ("client 9000", ""),
             ("client 127.1.2.1 22 --timeout 5000 -p 4", ""),
         ] {
-            let found = addresses_in(command, "server --listen :9000 --threads 4");
+            let found = addresses_in(command);
             assert_eq!(
                 found.iter().map(ToString::to_string).collect::<Vec<_>>().join(" "),
                 expected,

@@ -1,6 +1,7 @@
 //! When nodes start: in the order of their dependencies, both the first time and after a fault.
 
 mod foreign_servers;
+mod foreign_replies;
 mod progress;
 mod ports;
 mod http_port;
@@ -10,6 +11,7 @@ use std::time::Duration;
 use rashomon_backends::{Backends, Node, Nodes, StartRule};
 use rashomon_core::{ActiveClock, Link, NodeId, Time};
 
+pub(crate) use foreign_replies::EarlyReply;
 pub(crate) use foreign_servers::{PortClaims, check_addresses};
 pub(crate) use http_port::{HttpPortSearch, given_http_port, needs_http_port};
 pub(crate) use ports::PortWait;

@@ -12,9 +12,11 @@ use rashomon_core::{Diagnostics, Event, FaultActions, FaultRecord, NodeId, Seed,
 use rashomon_net::Network;
 use rashomon_net::connections::Tracker;
 use rashomon_net::fabric::{self, FrameTrap};
+use rashomon_process::activity::Activity;
 use rashomon_process::doing;
 use rashomon_process::lifecycle::ProcessState;
 use rashomon_process::notice::Notices;
+use rashomon_process::sockets::may_have_socket;
 use rashomon_process::stalls::StallMonitor;
 use rashomon_system_file::{CommandTemplate, MAX_NODES, NodeContext};
 use tokio::sync::mpsc::channel;
@@ -24,7 +26,8 @@ use crate::checks::Checks;
 use crate::leaders::Leaders;
 use crate::operations::Operations;
 use crate::start::{
-    HttpPortSearch, PortClaims, PortWait, Progress, Starts, check_addresses, given_http_port, needs_http_port,
+    EarlyReply, HttpPortSearch, PortClaims, PortWait, Progress, Starts, check_addresses, given_http_port,
+    needs_http_port,
 };
 use crate::suite::Suite;
 
@@ -54,11 +57,20 @@ impl LiveWorld {
         let scratch = world.config.dir.join("nodes");
         world.network.host_program(&hosted.collect::<Vec<_>>(), world.clients.machine(), &scratch)?;
         world.backends.iter_mut().try_for_each(|backend| backend.prepare(&mut world.nodes, &world.stalls))?;
+        let early_reply = EarlyReply::find(&world.config, &world.nodes, &world.clients);
         world.starts.begin(&world.nodes, &world.backends);
         let mut started = world
             .await_ready(interrupted)
             .and_then(|()| world.await_ports(interrupted))
             .and_then(|()| world.find_http_ports(interrupted));
+        if let Some(reply) = early_reply {
+            match started.and_then(|()| world.has_only_placeholders(interrupted)) {
+                Ok(true) => started = Ok(()),
+                Ok(false) => return Err(reply.into_error(None)),
+                Err(failure @ WorldError::Node { .. }) => return Err(reply.into_error(Some(failure))),
+                Err(other) => return Err(other),
+            }
+        }
         if !world.config.defers_setup {
             started = started.and_then(|()| world.run_setup(interrupted));
         }
@@ -185,6 +197,25 @@ impl LiveWorld {
                 None => self.continue_start(&mut progress, &[node], interrupted)?,
             }
         }
+    }
+
+    /// Whether the nodes become idle without opening a socket. That they are ready proves nothing, since
+    /// another server may have answered their `ready`.
+    fn has_only_placeholders(&mut self, interrupted: &AtomicBool) -> Result<bool, WorldError> {
+        let mut activity = Activity::below(self.pids().into_values().collect());
+        let mut is_starting = true;
+        while !self.pids().into_values().any(may_have_socket) {
+            if !is_starting {
+                return Ok(true);
+            }
+            let until = self.now() + Activity::INTERVAL;
+            while self.now() < until {
+                self.pump(until);
+            }
+            self.check_start(interrupted)?;
+            is_starting = activity.is_starting();
+        }
+        Ok(false)
     }
 
     /// Runs the `setup` commands, if there are any.

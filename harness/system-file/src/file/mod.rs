@@ -300,12 +300,13 @@ impl Client {
         let mut table = field.table("[client]")?.with(&CLIENT);
         let size = table.need("value-size")?;
         let value_size = ValueSize::read(&size)?.map(|value| (value, size.error("")));
+        let place = table.clone().rest().next().map(|protocol| protocol.place());
         let (timeout, protocol, missing) = read_client(table, workloads, custom, known)?;
         for WorkloadRequests { name, requests, .. } in workloads {
             let wrong = |reason| listed.unwrap_or(&field).error(format!("`{name}`: {reason}"));
             requests.iter().try_for_each(|example| protocol.expresses(example)).map_err(wrong)?;
         }
-        Ok(Client { timeout, protocol, place: Some(field.place()), missing, value_size })
+        Ok(Client { timeout, protocol, place, missing, value_size })
     }
 }
 

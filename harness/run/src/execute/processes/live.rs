@@ -65,6 +65,8 @@ pub(super) fn run(
     if plan.is_exclusive() && !is_shell {
         subject.clients.start_keys_at(unused_key());
     }
+    let reads = subject.clients.first_reads();
+    let first_read = reads.iter().map(|read| subject.clients.request(read)).find(|request| request.read_only);
     // A shell may inject any fault.
     let kinds = if is_shell { plan.possible_kinds().into_iter().collect() } else { plan.kinds() };
     let subject = Subject { repeats, shell, ..subject };
@@ -120,6 +122,7 @@ pub(super) fn run(
                     .left()
                     .and_then(|left| Instant::now().checked_add(left.saturating_sub(SHUTDOWN))),
                 copies_data: plan.measure.is_none(),
+                first_read: first_read.map(|request| request.body),
                 policy,
                 ready_timeout,
                 crash_points: plan.nemesis.has_crash_points(),
