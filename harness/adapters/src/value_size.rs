@@ -122,8 +122,10 @@ _ => Err(field.error(format!("`{text}` is not `none`, a size from 1 to {MAX_SIZE
             return Ok(number);
         }
         let offset = read.bytes().zip(written.bytes()).take_while(|(read, written)| read == written).count();
-        let excerpt =
-            |text: &str| format!("{:.40}", rashomon_user_text::beginning(&text.as_bytes()[offset..]));
+        let excerpt = |text: &str| {
+            let rest = rashomon_user_text::secrets::redact_part(text.as_bytes(), offset..text.len());
+            format!("{:.40}", String::from_utf8_lossy(&rest))
+        };
         let (length, size) = (read.len(), written.len());
         Err(DamagedValue::Changed {
             number,

@@ -36,6 +36,8 @@ impl Input {
         }
         let text =
             File::open(file).and_then(|file| text::read(file, MAX_BYTES)).map_err(|error| wrong(&error))?;
+        // The history has the text, and its words must stay the same.
+        crate::secrets::keep_text(&text);
         match system.workload(workload).and_then(|info| (info.make)().set_input(&text)) {
             Some(Ok(())) => Ok(Input { file: file.to_owned(), text: text.into() }),
             Some(Err(reason)) => Err(wrong(&reason)),

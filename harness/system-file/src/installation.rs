@@ -10,8 +10,8 @@ use rashomon_user_text::fields::{Field, ProgramError};
 
 use crate::tool::{Background, supervised};
 
-/// Maximum length of a version string in bytes.
-const MAX_VERSION: u64 = 200;
+/// Maximum number of bytes that are read of the line with a version. Results show only its beginning.
+const MAX_LINE: u64 = 64 << 10;
 
 /// The installation settings of a system file, and the cached result of the installation check.
 #[derive(Clone, Debug)]
@@ -82,13 +82,11 @@ fn first_line(command: &Command) -> Option<String> {
     command.stdin(Stdio::null()).stdout(Stdio::piped()).stderr(Stdio::null());
     let mut child = command.spawn().ok()?;
     let mut line = Vec::new();
-    let read = child
-        .stdout
-        .take()
-        .map(|output| BufReader::new(output.take(MAX_VERSION)).read_until(b'\n', &mut line));
+    let read =
+        child.stdout.take().map(|output| BufReader::new(output.take(MAX_LINE)).read_until(b'\n', &mut line));
     // The rest of its output does not matter.
     let _ = tree::kill_with_supervisor(&mut child);
     read?.ok()?;
-    let line = rashomon_user_text::secrets::redact(String::from_utf8_lossy(&line).trim());
+    let line = rashomon_user_text::beginning(line.trim_ascii());
     (!line.is_empty()).then_some(line)
 }

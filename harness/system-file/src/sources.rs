@@ -41,6 +41,9 @@ pub struct Sources {
     pub files: BTreeMap<PathBuf, (String, bool)>,
     /// The files and folders that are not copied, each with the reason.
     pub omitted: BTreeMap<PathBuf, String>,
+    /// The files that are copied, or omitted only because they have a known secret. Other omitted files may
+    /// be no more than a password, which their checksum would reveal.
+    pub texts: BTreeSet<PathBuf>,
     /// The system file and the files that it names, whether they are copied or not.
     pub named: BTreeSet<PathBuf>,
 }
@@ -120,6 +123,7 @@ impl Program {
                 *text = absolute.iter().fold(text.clone(), |text, (from, to)| text.replace(from, to));
             }
         }
+        sources.texts = sources.files.keys().cloned().collect();
         sources.remove_secrets(&system_files);
         Some(sources)
     }

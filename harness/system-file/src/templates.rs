@@ -92,8 +92,9 @@ impl FileTemplate {
                 ErrorKind::OutOfFuel => format!(": a template may take at most {FUEL} steps"),
                 _ => error.detail().map_or_default(|detail| format!(": {detail}")),
             };
+            let line = rashomon_user_text::beginning(line.as_bytes());
             let reason =
-                secrets::redact(&format!("{}{}{detail}, in `{line:.200}`", self.source.reason, error.kind()));
+                secrets::redact(&format!("{}{}{detail}, in `{line}`", self.source.reason, error.kind()));
             ProgramError { line: self.source.line.or(error.line()), reason, ..self.source.clone() }
         })?;
         Ok(RenderedFile { path: context.expand(&self.path).into(), text, mode: self.mode })

@@ -33,9 +33,11 @@ impl Template {
             }
             let name = rest.split_once('}').filter(|(name, _)| brace == "{" && is_name(without_format(name)));
             let Some((name, after)) = name else {
-                let shown: String = text[text.len() - rest.len() - 1..].chars().take(20).collect();
+                let shown =
+                    crate::secrets::redact_part(text.as_bytes(), text.len() - rest.len() - 1..text.len());
+                let shown = String::from_utf8_lossy(&shown);
                 return Err(format!(
-                    "`{shown}` does not begin with a placeholder; write `{brace}{brace}` for a brace"
+                    "`{shown:.20}` does not begin with a placeholder; write `{brace}{brace}` for a brace"
                 ));
             };
             if !plain.is_empty() {

@@ -1,10 +1,12 @@
 //! `system.json`: the list of the files in `system/`, the copy of a program's definition.
 
 use std::collections::BTreeMap;
-use std::fs::{self, Permissions};
+use std::fs::{self, File, Permissions};
+use std::io;
 use std::os::unix::fs::PermissionsExt;
 use std::path::{Component, Path, PathBuf};
 
+use crc32c::Crc32cWriter;
 use serde::{Deserialize, Serialize};
 
 use super::{RunFolder, StoreError, document};
@@ -24,6 +26,9 @@ pub struct SystemCopy {
     pub files: BTreeMap<PathBuf, bool>,
     /// The files that were not copied, each with the reason.
     pub omitted: BTreeMap<PathBuf, String>,
+    /// The [checksum](SystemCopy::checksum) of each original. An upload has these instead of the copies.
+    #[serde(default)]
+    pub checksums: BTreeMap<PathBuf, u32>,
 }
 
 impl SystemCopy {
@@ -40,6 +45,25 @@ impl SystemCopy {
         let names: Vec<_> =
             self.original.components().filter(|part| matches!(part, Component::Normal(_))).collect();
         run.path().join("system").join(PathBuf::from_iter(&names[names.len().saturating_sub(depth + 1)..]))
+    }
+
+    /// The CRC-32C of a file; `None` if it is no regular file or cannot be read.
+    pub fn checksum(file: &Path) -> Option<u32> {
+        let mut writer = Crc32cWriter::new(io::sink());
+        let mut file = file.is_file().then(|| File::open(file))?.ok()?;
+        io::copy(&mut file, &mut writer).ok()?;
+        Some(writer.crc32c())
+    }
+
+    /// The files that are missing or different beside this system file, which may have another name now.
+    pub fn changed(&self, system_file: &Path) -> Vec<&Path> {
+        let current = |name: &Path| {
+            let is_system_file = self.original.file_name() == Some(name.as_os_str());
+            if is_system_file { system_file.to_owned() } else { system_file.with_file_name(name) }
+        };
+        let has_changed =
+            |(name, checksum): &(&PathBuf, &u32)| SystemCopy::checksum(&current(name)) != Some(**checksum);
+        self.checksums.iter().filter(has_changed).map(|(name, _)| name.as_path()).collect()
     }
 
     /// Marks the scripts as executable. Zip files and the artifacts of CI systems lose that permission.

@@ -31,9 +31,9 @@ pub(crate) fn read(
     let mut file = read.or(replayed).map(|(file, text)| (file, origin, text));
     if let Some((file, ..)) = &mut file
         && let Some(path) = path.map(Path::to_owned).or(replay.map(|run| run.join("plan.json")))
-        && arguments.fields.system.as_deref().is_none_or(|system| !registry::is_program(system))
     {
-        for note in portable::locate(file, &resolved(&path), LOCAL_MACHINE)? {
+        let chosen = arguments.fields.system.as_deref().filter(|system| registry::is_program(system));
+        for note in portable::locate(file, &resolved(&path), chosen, LOCAL_MACHINE)? {
             errln!("note: {note}");
         }
     }

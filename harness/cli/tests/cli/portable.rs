@@ -69,7 +69,7 @@ fn a_copied_run_replays_and_shrinks_without_the_original_files() {
 
     // The originals take precedence while they exist.
     fs::write(there.join("tests/lib/flaw.sh"), "echo edited; exit 9").unwrap();
-    run(here, "test --replay copy").exits(254).logs("edited").logs("differ from those of the run");
+    run(here, "test --replay copy").exits(254).logs("edited").logs("those of the run: lib/flaw.sh");
 
     project.close().unwrap();
     // Another system has the path of the original.
@@ -97,4 +97,31 @@ fn a_copied_run_replays_and_shrinks_without_the_original_files() {
     let leaks =
         Command::new("grep").args(["-rl", "-e", SECRET, "-e", "confidential"]).arg(here).output().unwrap();
     assert_eq!(leaks.status.code(), Some(1), "{leaks:?}");
+}
+
+#[test]
+fn only_the_copy_has_the_users_files_and_an_upload_replays_with_a_checkout() {
+    let (project, elsewhere) = (project(), tempfile::tempdir().unwrap());
+    let (there, here) = (project.path(), elsewhere.path());
+    fs::write(there.join("tests/lib/keys.sh"), "OPENAI_KEY=sk-4eC39HqLyj").unwrap();
+    run(there, "test tests/kv.toml --plan plan.json").exits(1);
+    // An upload has the folder of the run without the copy.
+    let upload = here.join("upload");
+    fs::rename(there.join("runs/latest").canonicalize().unwrap(), &upload).unwrap();
+    fs::remove_dir_all(upload.join("system")).unwrap();
+    let sources = ["-rl", "-e", "4eC39HqLyj", "-e", "exec test-store", "-e", "settings.script"];
+    let leaks = Command::new("grep").args(sources).arg(&upload).output().unwrap();
+    assert_eq!(leaks.status.code(), Some(1), "{leaks:?}");
+
+    let checkout = here.join("checkout");
+    fs::create_dir(&checkout).unwrap();
+    for name in ["tests", "conf.j2"] {
+        fs::rename(there.join(name), checkout.join(name)).unwrap();
+    }
+    // The base of the system file keeps its absolute path, and has a base of its own.
+    fs::copy(checkout.join("tests/correct.toml"), there.join("correct.toml")).unwrap();
+    run(here, "test --replay upload").exits(254).logs("has no copy of it");
+    fs::write(checkout.join("tests/lib/keys.sh"), "").unwrap();
+    run(&checkout, "test --replay ../upload").exits(1).logs("lib/keys.sh");
+    run(here, "test checkout/tests/kv.toml --replay upload").exits(1).logs("lib/keys.sh");
 }

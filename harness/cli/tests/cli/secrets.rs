@@ -136,6 +136,25 @@ fn a_secret_that_is_also_a_name_a_key_or_a_value_changes_no_verdict() {
 }
 
 #[test]
+fn an_inherited_value_is_hidden_without_a_secret_name_unless_the_file_has_it() {
+    let script = "echo \"$GH_PAT $HOOK $CLUSTER $STAGE\"";
+    let folder = folder(script, "settings.password = 'test'\nnode.env.ID = 'cluster-8y3m1r5t0w'");
+    let mut test = command(&folder, TEST);
+    test.env("GH_PAT", TOKEN).env("HOOK", "https://example.test/T01/4eC39HqLyj");
+    test.env("CLUSTER", "cluster-8y3m1r5t0w").env("STAGE", "production");
+    // Results and their checks need these words.
+    test.env("A", "linearizable-register")
+        .env("B", r#""type":"invoke""#)
+        .env("C", "n1")
+        .env("D", "read-write");
+    run_without(&[TOKEN, "4eC39HqLyj"], &mut test).exits(0);
+    let log = stored(&folder, "nodes/n1/stderr.log");
+    assert!(log.contains("{env.GH_PAT} {env.HOOK} cluster-8y3m1r5t0w production"), "{log}");
+    assert!(stored(&folder, "verdict.json").contains("linearizable-register"));
+    feed_command(&mut command(&folder, "check runs/latest"), "").exits(0);
+}
+
+#[test]
 fn a_node_is_ready_by_a_line_that_has_a_secret_or_no_end() {
     for (line, pattern) in [("echo \"open /?token=$(cat own)\"", "token=[0-9a-f]{12}"), ("printf up", "^up")]
     {

@@ -7,6 +7,7 @@ use std::collections::BTreeMap;
 use std::fmt;
 
 use loona_hpack::Decoder;
+use rashomon_user_text::secrets;
 
 use super::CALLER;
 use crate::packet::Segment;
@@ -123,7 +124,8 @@ impl Http2 {
         let block = std::mem::take(&mut self.block);
         let decoded = self.decoder.decode_with_cb(&block, |name, value| {
             if *name == *b":path" {
-                path = Some(format!("{:.200}", String::from_utf8_lossy(&value)));
+                let public = &value[..secrets::first_secret(&value).unwrap_or(value.len())];
+                path = Some(format!("{:.200}", String::from_utf8_lossy(public)));
             }
         });
         decoded.ok()?;

@@ -150,7 +150,9 @@ impl Exchange {
         }
         let other = dest.parse().ok().filter(|to| self.nodes.contains(to) && to.to_string() == dest);
         let to = other.or_else(|| self.calls.process(dest).map(|_| NodeId::CLIENTS));
-        let to = to.ok_or_else(|| format!("it sent a message to `{dest:.60}`, which does not exist"))?;
+        let to = to.ok_or_else(|| {
+            format!("it sent a message to `{:.60}`, which does not exist", secrets::redact(dest))
+        })?;
         *buffer = message::line(&message.src, dest, &message.body);
         Ok(Received::Message(Link { from: node, to }, buffer.len()))
     }

@@ -69,7 +69,7 @@ pub(crate) fn label(line: &[u8]) -> Label {
     // Cutting the text first could cut a secret in two.
     let body = secrets::redact(message.body.get());
     Label {
-        kind: format!("{:.60}", kind.as_str().unwrap_or_default()),
+        kind: format!("{:.60}", secrets::redact(kind.as_str().unwrap_or_default())),
         reply: !in_reply_to.is_null(),
         text: format!("{body:.MAX_TRACED$}"),
         ..Label::default()

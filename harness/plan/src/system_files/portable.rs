@@ -1,10 +1,10 @@
 //! Copies the files that a plan names into its run's folder, and finds them when the plan is repeated.
 //!
 //! The original files take precedence over the copies, so that repeating a plan after a fix tests the fixed
-//! files. The copies are for machines that lack the originals.
+//! files. The copies are for machines that lack the originals. An upload has only checksums, and no copies.
 
 use std::collections::BTreeMap;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 use rashomon_results::store::SystemCopy;
 use rashomon_results::{RunFolder, StoreError};
@@ -17,7 +17,7 @@ use crate::{Machine, Plan, PlanError, PlanFile};
 pub const SHRUNK_PLAN: &str = "shrunk-plan.json";
 /// The name of the copy of a workload's input.
 const INPUT: &str = "input.txt";
-/// Maximum number of missing files in a note.
+/// Maximum number of files in a note.
 const MAX_NAMED: usize = 10;
 
 /// Copies the plan's input, its system file and the files that this names into the run's folder.
@@ -26,8 +26,9 @@ pub fn store(plan: &Plan, run: &RunFolder) -> Result<(), StoreError> {
         run.write_result(INPUT, &input.text)?;
     }
     let sources = plan.system.kind.program().and_then(|program| program.sources(plan.nodes));
-    let Some(Sources { folder, files, omitted, .. }) = sources else { return Ok(()) };
+    let Some(Sources { folder, files, omitted, texts, .. }) = sources else { return Ok(()) };
     let argument = plan.system.argument();
+    let checksum = |name: PathBuf| SystemCopy::checksum(&folder.join(&name)).map(|checksum| (name, checksum));
     let copy = SystemCopy {
         version: rashomon_core::format::VERSION,
         name: plan.system.name.clone(),
@@ -35,14 +36,20 @@ pub fn store(plan: &Plan, run: &RunFolder) -> Result<(), StoreError> {
         original: folder.join(Path::new(split_variant(argument).0).file_name().unwrap_or_default()),
         files: files.iter().map(|(name, (_, is_executable))| (name.clone(), *is_executable)).collect(),
         omitted,
+        checksums: texts.into_iter().filter_map(checksum).collect(),
     };
     run.write_system(&copy, |name| &files[name].0)
 }
 
 /// If `path` is the plan of a stored run, changes the file names in `plan` to files that exist on this
-/// machine: the originals, or else the run's copies. Returns notes for the user.
-pub fn locate(plan: &mut PlanFile, path: &Path, machine: Machine) -> Result<Vec<String>, PlanError> {
-    let wrong = |error: StoreError| PlanError::of_flags(error.to_string());
+/// machine: the originals, or else the run's copies. `chosen` is the program on the command line, which
+/// replaces that of the plan. Returns notes for the user.
+pub fn locate(
+    plan: &mut PlanFile,
+    path: &Path,
+    chosen: Option<&str>,
+    machine: Machine,
+) -> Result<Vec<String>, PlanError> {
     let folder = path.parent().filter(|folder| *folder != Path::new("")).unwrap_or(Path::new("."));
     let runs = if path.ends_with(SHRUNK_PLAN) {
         RunFolder::all(folder).into_iter().flatten().chain(RunFolder::open(&folder.join(".."))).collect()
@@ -54,10 +61,15 @@ pub fn locate(plan: &mut PlanFile, path: &Path, machine: Machine) -> Result<Vec<
         if plan.input.as_ref().is_some_and(|file| !Path::new(file).exists()) && input.exists() {
             plan.input = Some(input.display().to_string());
         }
-        if let Some(copy) =
-            run.system().map_err(wrong)?.filter(|copy| plan.system.as_ref() == Some(&copy.argument))
+        if let Some(copy) = run
+            .system()
+            .map_err(|error| PlanError::of_flags(error.to_string()))?
+            .filter(|copy| plan.system.as_ref() == Some(&copy.argument))
         {
-            return locate_system(plan, run, &copy, machine).map_err(wrong);
+            return match chosen {
+                Some(argument) => Ok(changes(&copy, split_variant(argument).0.as_ref())),
+                None => locate_system(plan, run, &copy, machine),
+            };
         }
     }
     Ok(Vec::new())
@@ -68,7 +80,7 @@ fn locate_system(
     run: &RunFolder,
     copy: &SystemCopy,
     machine: Machine,
-) -> Result<Vec<String>, StoreError> {
+) -> Result<Vec<String>, PlanError> {
     let (named, variant) = split_variant(&copy.argument);
     let argument =
         |file: &Path| file.display().to_string() + &variant.map_or_default(|name| format!(":{name}"));
@@ -80,22 +92,16 @@ fn locate_system(
             continue;
         }
         plan.system = Some(argument(file));
-        let Some(system) = system else { return Ok(Vec::new()) };
-        let now = system.kind.program().and_then(|program| program.sources(plan.nodes?)).unwrap_or_default();
-        let has_changed = copy.files.keys().any(|name| {
-            std::fs::read_to_string(stored.with_file_name(name)).ok().as_ref()
-                != now.files.get(name).map(|(text, _)| text)
-        });
-        let note = || {
-            format!(
-                "using {}, whose files differ from those of the run in {}",
-                file.display(),
-                stored.display()
-            )
-        };
-        return Ok(has_changed.then(note).into_iter().collect());
+        return Ok(changes(copy, file));
     }
-    copy.restore_permissions(run)?;
+    if !stored.is_file() {
+        return Err(PlanError::of_flags(format!(
+            "the run's {named} is not here, and {} has no copy of it. Run this command in your checkout, in the \
+             folder where the test ran, or name the system file on the command line",
+            run.path().display()
+        )));
+    }
+    copy.restore_permissions(run).map_err(|error| PlanError::of_flags(error.to_string()))?;
     plan.system = Some(argument(&stored));
     let mut notes = vec![format!(
         "the run's {named} is not here; executing the commands of its copy {}",
@@ -103,12 +109,26 @@ fn locate_system(
     )];
     let mut missing = BTreeMap::<_, Vec<_>>::new();
     for (name, reason) in copy.omitted.iter().filter(|(name, _)| !stored.with_file_name(name).exists()) {
-        missing.entry(reason).or_default().push(name.display().to_string());
+        missing.entry(reason).or_default().push(name.as_path());
     }
     for (reason, paths) in missing {
-        let more = if paths.len() > MAX_NAMED { " and more, see system.json" } else { "" };
-        let listed = paths[..paths.len().min(MAX_NAMED)].join(", ");
-        notes.push(format!("not copied ({reason}): {listed}{more}; add what is needed beside that copy"));
+        notes.push(format!("not copied ({reason}): {}; add what is needed beside that copy", listed(&paths)));
     }
     Ok(notes)
+}
+
+/// A note that names the files that have changed since the run, if there are any.
+fn changes(copy: &SystemCopy, system_file: &Path) -> Vec<String> {
+    let changed = copy.changed(system_file);
+    if changed.is_empty() || !system_file.is_file() {
+        return Vec::new();
+    }
+    let (file, changed) = (system_file.display(), listed(&changed));
+    vec![format!("using {file}, whose files differ from those of the run: {changed}")]
+}
+
+fn listed(paths: &[&Path]) -> String {
+    let names: Vec<_> = paths.iter().take(MAX_NAMED).map(|path| path.to_string_lossy()).collect();
+    let more = if paths.len() > MAX_NAMED { " and more, see system.json" } else { "" };
+    names.join(", ") + more
 }

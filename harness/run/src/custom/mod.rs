@@ -143,17 +143,10 @@ fn check_redacted(
     model
         .and_then(|mut model| {
             let ask = move |question: &str| {
-                if redactions.is_empty() {
-                    return model.ask(question).map_err(|error| error.to_string());
-                }
-                let question = redactions.restore(question.parse().expect("a question is JSON"));
-                let line = model.ask(&question.to_string()).map_err(|error| error.to_string())?;
-                // Redact the states of the model, since the verdict may show them.
-                let Ok(mut answer) = rashomon_core::json::parse(&line) else { return Ok(line) };
-                if let Some(states) = answer.get_mut("states") {
-                    *states = redactions.redact(states.take());
-                }
-                Ok(answer.to_string())
+                let restored = (!redactions.is_empty())
+                    .then(|| redactions.restore(question.parse().expect("a question is JSON")).to_string());
+                let line = model.ask(restored.as_deref().unwrap_or(question));
+                Ok(redactions.redact_answer(line.map_err(|error| error.to_string())?))
             };
             custom::check_model(Box::new(ask), reads, history, budget).map_err(|error| error.to_string())
         })

@@ -34,6 +34,19 @@ impl Redactions {
         value
     }
 
+    /// Replaces the secrets in the answer of a model. A verdict may show its states, or the beginning of a
+    /// line that has none.
+    pub(super) fn redact_answer(&self, line: String) -> String {
+        let redacted = secrets::redact(&line);
+        if redacted == line {
+            return line;
+        }
+        let Ok(mut answer) = rashomon_core::json::parse(&line) else { return redacted };
+        let Some(states) = answer.get_mut("states") else { return redacted };
+        *states = self.redact(states.take());
+        answer.to_string()
+    }
+
     /// Undoes [`redact`](Redactions::redact).
     pub(super) fn restore(&self, mut value: Value) -> Value {
         for_each_string(&mut value, &|text| {

@@ -44,6 +44,8 @@ const RETRY: Duration = Duration::from_millis(300);
 const CLEAN_UP: Duration = Duration::from_secs(5);
 /// How many of the last bytes of a test's output are kept.
 const TEST_OUTPUT: u64 = 65_000;
+/// How many bytes before the shown output are searched too, since a secret may begin there.
+const CONTEXT: u64 = 64 << 10;
 
 /// Which processes a command sees.
 #[derive(Clone, Debug)]
@@ -212,7 +214,7 @@ impl Task {
                 _ => process.await_exit(CHECK_INTERVAL)?,
             }
             // Free the memory of the output that is too old to be shown.
-            let old = process.stderr.length().saturating_sub(TEST_OUTPUT);
+            let old = process.stderr.length().saturating_sub(TEST_OUTPUT + CONTEXT);
             if old > 0 {
                 fallocate(&process.stderr.0, FallocateFlags::PUNCH_HOLE | FallocateFlags::KEEP_SIZE, 0, old)?;
             }
@@ -310,9 +312,10 @@ impl Capture {
     /// The last bytes of the output, with secrets redacted.
     fn end(&self, most: u64) -> String {
         let length = self.length();
-        let mut bytes = vec![0; length.min(most) as usize];
-        let count = self.0.read_at(&mut bytes, length.saturating_sub(most)).unwrap_or(0);
-        secrets::redact(&String::from_utf8_lossy(&bytes[..count]))
+        let mut bytes = vec![0; length.min(most + CONTEXT) as usize];
+        let count = self.0.read_at(&mut bytes, length.saturating_sub(most + CONTEXT)).unwrap_or(0);
+        let shown = count.saturating_sub(most as usize)..count;
+        String::from_utf8_lossy(&secrets::redact_part(&bytes[..count], shown)).into_owned()
     }
 
     /// The last lines of the output, below a heading.
@@ -341,5 +344,18 @@ impl Task {
         let history = plain.of(run).join("history.jsonl");
         let words = command.words.iter().map(|word| word.expand(|_| history.to_string_lossy())).collect();
         Task::new(CommandLine::in_run(program, run, plain, words), &command.place, executable)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_end_of_an_output_has_no_rest_of_a_secret() {
+        secrets::hide("CAPTURED", "Zq7-captured-secret");
+        let capture = Capture::new().unwrap();
+        capture.0.write_all_at(b"using Zq7-captured-secret now", 0).unwrap();
+        assert_eq!(capture.end(12), "{env.CAPTURED} now");
     }
 }

@@ -18,6 +18,7 @@ const PATTERN_KEYS: [&str; 2] = ["log", "fatal-log"];
 /// Registers the secrets in a system file and its bases, with all their variants, since a run copies them
 /// whole. The files of built-in programs are public.
 pub(super) fn declare_written(folder: &Folder, files: &[String]) {
+    files.iter().flat_map(|file| folder.read(file)).for_each(|(_, text)| secrets::keep_text(&text));
     for file in files.iter().filter(|file| folder.embedded_file(file).is_none()) {
         // An error is reported when the file is merged.
         for field in folder.parse(file).into_iter().flat_map(|mut table| table.rest()) {
@@ -44,6 +45,7 @@ fn declare(path: &[String], value: &str) {
 /// placeholder of a secret, and the environment lacks its variable.
 pub(super) fn declare_settings(settings: &BTreeMap<String, String>, scope: &Scope) -> Result<(), String> {
     for (name, value) in settings {
+        secrets::keep_text(value);
         secrets::declare(name, value);
         if value.contains("{env.") {
             scope.lenient(value).map_err(|error| format!("the setting `{name}`: {error}"))?;

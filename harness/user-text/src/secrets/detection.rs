@@ -88,7 +88,7 @@ fn ends_with_any(name: &str, endings: &[&str]) -> bool {
 }
 
 /// Whether a value names a file. A key in base64 may begin with `/` too, but not with an existing folder.
-fn is_path(value: &str) -> bool {
+pub(super) fn is_path(value: &str) -> bool {
     let is_rooted = |rest: &str| {
         let folder = rest.split('/').next().unwrap_or_default();
         has_only_words(rest) || !folder.is_empty() && Path::new("/").join(folder).is_dir()
@@ -225,6 +225,15 @@ pub fn generated_keys(text: &str) -> Vec<(String, &str)> {
     let words = text.split(|c: char| !c.is_ascii_alphanumeric());
     let keys = words.filter(|word| word.len() >= MIN_KEY_LENGTH && !is_ordinary(word));
     (1..).zip(keys).map(|(number, key)| (format!("key{number}"), key)).collect()
+}
+
+/// Like [`generated_keys`], for a text that no name marks as a secret. A key then needs a digit, unlike
+/// `HeapDumpPath`, and must not be a part of a path.
+pub(super) fn unnamed_keys(text: &str) -> Vec<(String, &str)> {
+    let words = text.split_whitespace().filter(|word| !word.contains('/') || word.contains("://"));
+    let keys = words.flat_map(generated_keys).map(|(_, key)| key);
+    let keys = keys.filter(|key| key.contains(char::is_numeric) && looks_generated(key));
+    (1..).zip(keys).map(|(number, key)| (format!("word{number}"), key)).collect()
 }
 
 /// Whether a value only turns something on or off.

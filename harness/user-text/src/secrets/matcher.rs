@@ -6,18 +6,20 @@ use std::ops::Range;
 use aho_corasick::{AhoCorasick, AhoCorasickKind};
 
 use super::MIN_LENGTH;
-use super::detection::is_credential_name;
+use super::detection::{has_only_words, is_credential_name};
 use super::revealed::is_in_name;
 use super::tokens::{HIDDEN_COOKIE, HIDDEN_TOKEN};
 
 /// Where a text is replaced.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Reach {
-    /// The text is a placeholder. A text may be redacted twice, and the secret `password` must not then
-    /// garble `{env.URL.password}`.
+    /// The text is public, or a placeholder. A text may be redacted twice, and the secret `password` must not
+    /// then garble `{env.URL.password}`.
     Nowhere,
     /// After a name such as `password`, and as the password of a URL.
     AfterName,
+    /// In logs and messages, but not in data, commands or the user's files.
+    Logs,
     /// In all text that enters the harness.
     Text,
     /// Also in whole files, since it cannot be a part of their syntax or their data.
@@ -87,9 +89,14 @@ impl Matcher {
             let secret = form.text.as_bytes();
             let window = text.len().saturating_sub(secret.len() - 1);
             let starts = memchr::memmem::find_iter(&text[window..], secret.get(..MIN_LENGTH)?);
-            starts.map(|start| window + start).find(|start| secret.starts_with(&text[*start..]))
+            let start =
+                starts.map(|start| window + start).find(|start| secret.starts_with(&text[*start..]))?;
+            // An inherited phrase must not hold back a line such as `ready`.
+            let is_prose =
+                form.reach == Reach::Logs && str::from_utf8(&text[start..]).is_ok_and(has_only_words);
+            (!is_prose).then_some(start)
         };
-        self.forms.iter().filter(|form| form.reach >= Reach::Text).filter_map(start_of).min()
+        self.forms.iter().filter(|form| form.reach >= Reach::Logs).filter_map(start_of).min()
     }
 }
 

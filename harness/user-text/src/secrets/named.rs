@@ -1,4 +1,4 @@
-//! Registers the secrets that a name reveals: in the environment, in settings, and in the user's files.
+//! Registers the secrets that a name reveals, in settings and in the user's files.
 //!
 //! A secret that is written out has no variable, so it gets one, such as `RASHOMON_PASSWORD`. Results have
 //! its placeholder, and a replay asks for it. The prefix keeps a replay from taking an unrelated `TOKEN` from
@@ -10,29 +10,14 @@ use std::sync::LazyLock;
 
 use regex_lite::Regex;
 
-use super::detection::{is_password_name, is_secret, looks_generated, parts};
-use super::registry::{Origin, add, keep_path, registry};
+use super::detection::{is_password_name, is_secret, looks_generated, parts, unnamed_keys};
+use super::registry::{Origin, add, registry};
 use super::revealed;
 use super::variables::{define, look_up};
 
 const PREFIX: &str = "RASHOMON_";
 /// Settings have their own prefix. Otherwise a replay could take the default in the file for a missing value.
 const SETTING_PREFIX: &str = "RASHOMON_SET_";
-
-/// Registers the secrets among the variables of this process, which all its children inherit.
-pub fn inherit() {
-    keep_path(".".as_ref());
-    for (name, value) in std::env::vars_os() {
-        let (Some(name), Some(value)) = (name.to_str(), value.to_str()) else { continue };
-        if is_secret(name, value) {
-            add_named(Origin::Inherited, name, value);
-        } else {
-            for found in revealed::find(value.as_bytes()) {
-                add(Origin::Inherited, &format!("{name}.{}", found.name), &value[found.range]);
-            }
-        }
-    }
-}
 
 /// Registers the secrets in a named value of a system file: all of it, or the credentials inside it.
 pub fn declare(name: &str, value: &str) {
@@ -57,6 +42,10 @@ pub fn declare_within(text: &str) {
         }
     }
     declare("", text);
+    // Logs show commands, and any flag may take a password, as `curl -u` and `redis-cli -a` do.
+    for (_, key) in unnamed_keys(text) {
+        add(Origin::InCommand, "", key);
+    }
 }
 
 /// Whether a word stands for something else: a placeholder, a variable such as `$PASSWORD`, or the next flag.

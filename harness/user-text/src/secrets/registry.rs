@@ -6,8 +6,9 @@ use std::sync::{LazyLock, OnceLock, PoisonError, RwLock, RwLockReadGuard};
 
 use serde::{Deserialize, Serialize};
 
-use super::detection::{is_common, looks_generated};
+use super::detection::{generated_keys, is_common, looks_generated};
 use super::matcher::{Form, Matcher, Reach};
+use super::replace::REDACTED;
 use super::{MIN_LENGTH, encodings, tokens};
 
 /// Minimum length of a secret that is replaced in whole files. A secret that consists of lowercase words
@@ -29,6 +30,10 @@ pub(super) enum Origin {
     Discovered,
     /// The environment has it under such a name.
     Inherited,
+    /// The environment has it under another name. It may as well be ordinary configuration.
+    Unnamed,
+    /// A command of the system file has it without a name, and it looks generated. It has no variable.
+    InCommand,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -47,6 +52,8 @@ pub(super) struct Registry {
     names: BTreeSet<String>,
     /// See [`keep_words`].
     words: BTreeSet<String>,
+    /// See [`keep_text`].
+    written: BTreeSet<String>,
     /// See [`keep_path`].
     paths: BTreeSet<String>,
     /// Built at the first use after a change.
@@ -59,6 +66,7 @@ pub(super) struct Matchers {
     pub(super) text: Matcher,
     pub(super) files: Matcher,
     is_used: bool,
+    reach_data: bool,
 }
 
 pub(super) fn registry() -> RwLockReadGuard<'static, Registry> {
@@ -96,17 +104,29 @@ pub fn keep_words(text: &str) {
     change(|registry| registry.words.insert(text.to_owned()));
 }
 
+/// Declares that the user has written a text, such as an argument or a system file. The inherited values in
+/// it are no secrets, unless their names say so.
+pub fn keep_text(text: &str) {
+    change(|Registry { secrets, written, .. }| {
+        let is_in_text = |secret: &&Secret| secret.origin == Origin::Unnamed && text.contains(&secret.value);
+        let before = written.len();
+        written.extend(secrets.iter().filter(is_in_text).map(|secret| secret.value.clone()));
+        written.len() > before
+    });
+}
+
 /// Protects a path from [`redact_file`](super::redact_file). Results must keep valid paths, even if a path
 /// contains the value of a variable such as `{env.HOME}`.
 pub fn keep_path(path: &Path) {
     for path in [std::path::absolute(path), path.canonicalize()].into_iter().flatten() {
+        keep_text(&path.to_string_lossy());
         change(|registry| registry.paths.insert(path.display().to_string()));
     }
 }
 
-/// Whether any secrets are known or expected.
+/// Whether any secrets are known or expected, apart from those that only logs lose.
 pub fn exist() -> bool {
-    tokens::has_tokens() || !registry().secrets.is_empty()
+    tokens::has_tokens() || registry().matchers().reach_data
 }
 
 /// Whether the system file gives its nodes or clients a secret, which they may then send over the network.
@@ -119,12 +139,13 @@ pub fn are_used() -> bool {
 /// variables are left out, since they may not fit into its environment a second time.
 pub fn export() -> String {
     let registry = registry();
-    let secrets = registry.secrets().filter(|secret| secret.origin != Origin::Inherited).cloned().collect();
+    let secrets = registry.secrets().filter(|secret| secret.origin < Origin::Inherited).cloned().collect();
     // Only the texts that protect a secret matter, and the others can be long.
     let protects = |text: &&String| registry.secrets().any(|secret| text.contains(&secret.value));
     let [names, words] =
         [&registry.names, &registry.words].map(|all| all.iter().filter(protects).cloned().collect());
-    serde_json::json!(Registry { secrets, names, words, ..Registry::default() }).to_string()
+    let written = registry.written.clone();
+    serde_json::json!(Registry { secrets, names, words, written, ..Registry::default() }).to_string()
 }
 
 /// Replaces the secrets of this process with the result of [`export`], and those that it has inherited.
@@ -136,7 +157,9 @@ pub fn import(text: &str) -> serde_json::Result<()> {
 
 impl Registry {
     pub(super) fn secrets(&self) -> impl Iterator<Item = &Secret> {
-        self.secrets.iter()
+        let is_public =
+            |secret: &Secret| secret.origin >= Origin::Unnamed && self.written.contains(&secret.value);
+        self.secrets.iter().filter(move |secret| !is_public(secret))
     }
 
     pub(super) fn matchers(&self) -> &Matchers {
@@ -149,6 +172,7 @@ impl Registry {
                 files: Matcher::new(
                     forms.iter().filter(|form| form.reach == Reach::Files).cloned().collect(),
                 ),
+                reach_data: forms.iter().any(|form| form.reach != Reach::Logs),
                 text: Matcher::new(forms),
                 is_used: self.secrets().any(is_used),
             }
@@ -158,14 +182,17 @@ impl Registry {
     /// Every text to look for. A value keeps its own placeholder, even if it is an encoding of another one.
     fn forms(&self) -> Vec<Form> {
         let mut forms = BTreeMap::<String, Form>::new();
-        let mut add = |text: String, name: &str, reach| {
-            let form = Form { text: text.clone(), placeholder: format!("{{env.{name}}}"), reach };
-            forms.entry(text).or_insert(form);
+        let mut add = |text: String, origin, name: &str, reach| {
+            let placeholder =
+                if origin == Origin::InCommand { REDACTED.to_owned() } else { format!("{{env.{name}}}") };
+            if reach != Reach::Nowhere {
+                forms.entry(text.clone()).or_insert(Form { text, placeholder, reach });
+            }
         };
-        for Secret { origin, name, value } in &self.secrets {
-            add(value.clone(), name, self.reach(*origin, value));
+        for Secret { origin, name, value } in self.secrets() {
+            add(value.clone(), *origin, name, self.reach(*origin, value));
         }
-        for Secret { origin, name, value } in &self.secrets {
+        for Secret { origin, name, value } in self.secrets() {
             for text in encodings::escaped_forms(value) {
                 // Unless the user has asked for it, a line such as `-----END KEY-----` is not hidden by
                 // itself.
@@ -174,12 +201,12 @@ impl Registry {
                     && (!is_line || *origin == Origin::Marked || text.split_whitespace().any(looks_generated))
                 {
                     let reach = self.reach(*origin, &text);
-                    add(text, name, reach);
+                    add(text, *origin, name, reach);
                 }
             }
             for text in encodings::base64_forms(value) {
                 let reach = self.reach(*origin, value).min(self.reach(*origin, &text));
-                add(text, &format!("{name}.base64"), reach);
+                add(text, *origin, &format!("{name}.base64"), reach);
             }
         }
         forms.into_values().collect()
@@ -188,15 +215,18 @@ impl Registry {
     fn reach(&self, origin: Origin, text: &str) -> Reach {
         let is_in = |texts: &BTreeSet<String>| texts.iter().any(|public| public.contains(text));
         let is_marked = origin == Origin::Marked;
-        if text.len() < MIN_LENGTH
+        let has_other_meaning = text.len() < MIN_LENGTH
             || is_in(&self.names)
-            || !is_marked && (is_common(text) || is_in(&self.words))
-        {
-            Reach::AfterName
-        } else if is_distinctive(text) && !is_in(&self.paths) && (is_marked || looks_generated(text)) {
-            Reach::Files
-        } else {
-            Reach::Text
+            || !is_marked && (is_common(text) || is_in(&self.words));
+        let fits_files = is_distinctive(text) && !is_in(&self.paths) && (is_marked || looks_generated(text));
+        match origin {
+            Origin::Unnamed | Origin::InCommand if has_other_meaning || is_in(&self.paths) => Reach::Nowhere,
+            // Without a long key, a value may be a word of the results, such as `G1c-realtime`.
+            Origin::Unnamed if fits_files && !generated_keys(text).is_empty() => Reach::Files,
+            Origin::Unnamed | Origin::InCommand => Reach::Logs,
+            _ if has_other_meaning => Reach::AfterName,
+            _ if fits_files => Reach::Files,
+            _ => Reach::Text,
         }
     }
 }

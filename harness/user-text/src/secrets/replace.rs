@@ -11,16 +11,28 @@ use super::{revealed, tokens, variables};
 
 /// Stands for a credential that has no variable. It is one word, so that a user's pattern such as `\w+` still
 /// matches it.
-const REDACTED: &str = "REDACTED";
+pub(super) const REDACTED: &str = "REDACTED";
 
-/// Calls `then` with the known secrets in a text, and with the credentials in `revealed`.
-fn with_spans<T>(text: &[u8], revealed: Vec<revealed::Credential>, then: impl FnOnce(&[Span<'_>]) -> T) -> T {
+/// What a text is used for.
+#[derive(Clone, Copy)]
+enum Usage {
+    /// People read it, so it also loses what only may be a secret.
+    Log,
+    /// Programs or checkers read it, so it loses only the known secrets.
+    Data,
+}
+
+/// Calls `then` with the secrets in a text.
+fn with_spans<T>(text: &[u8], usage: Usage, then: impl FnOnce(&[Span<'_>]) -> T) -> T {
     let registry = registry();
     let mut spans = registry.matchers().text.find(text);
     spans.extend(tokens::find(text));
     let span =
-        |found: revealed::Credential| Span { range: found.range, placeholder: REDACTED, reach: Reach::Text };
-    spans.extend(revealed.into_iter().map(span));
+        |found: revealed::Credential| Span { range: found.range, placeholder: REDACTED, reach: Reach::Logs };
+    match usage {
+        Usage::Log => spans.extend(revealed::find(text).into_iter().map(span)),
+        Usage::Data => spans.retain(|span| span.reach != Reach::Logs),
+    }
     then(&joined(spans))
 }
 
@@ -43,19 +55,19 @@ fn replaced_text(text: &str, spans: &[Span<'_>]) -> String {
         .expect("spans consist of whole characters")
 }
 
-/// Like [`redact`], for a part of a log. The text around the part may reveal its secrets.
-pub(super) fn redact_part(text: &[u8], part: Range<usize>) -> Vec<u8> {
-    with_spans(text, revealed::find(text), |spans| replaced(text, part, spans))
+/// Like [`redact`], for a part of a text. A secret is found even if the part has only a piece of it.
+pub fn redact_part(text: &[u8], part: Range<usize>) -> Vec<u8> {
+    with_spans(text, Usage::Log, |spans| replaced(text, part, spans))
 }
 
 /// Replaces the known secrets in a message or a log, and the credentials that the text itself reveals.
 pub fn redact(text: &str) -> String {
-    with_spans(text.as_bytes(), revealed::find(text.as_bytes()), |spans| replaced_text(text, spans))
+    with_spans(text.as_bytes(), Usage::Log, |spans| replaced_text(text, spans))
 }
 
 /// Replaces only the known secrets. This is for data and commands, whose other values must stay as they are.
 pub fn redact_known(text: &str) -> String {
-    with_spans(text.as_bytes(), Vec::new(), |spans| replaced_text(text, spans))
+    with_spans(text.as_bytes(), Usage::Data, |spans| replaced_text(text, spans))
 }
 
 /// Like [`redact_known`], for the copy of a system file. Another machine needs the
@@ -89,7 +101,7 @@ pub fn redact_json(value: &mut Value) {
 
 /// The known secrets in a text, except for passwords such as `test`.
 fn ranges(bytes: &[u8]) -> Vec<Range<usize>> {
-    with_spans(bytes, Vec::new(), |spans| {
+    with_spans(bytes, Usage::Data, |spans| {
         spans.iter().filter(|span| span.reach >= Reach::Text).map(|span| span.range.clone()).collect()
     })
 }

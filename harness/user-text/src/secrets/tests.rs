@@ -1,5 +1,6 @@
 //! The registry belongs to the process, so each test has values of its own.
 
+use super::inherited::inherit_variable;
 use super::*;
 
 #[test]
@@ -176,4 +177,56 @@ fn a_stream_passes_an_unfinished_line_on() {
     for line in ["ready", "listening on http://127.0.0.1:8000", "Enter the password: "] {
         assert_eq!(Stream::default().push(line.as_bytes()), line.as_bytes());
     }
+}
+
+#[test]
+fn an_inherited_value_is_hidden_whatever_its_name() {
+    for (name, value, printed, expected) in [
+        ("GH_PAT", "ghp_Marten7x2k9q", "ghp_Marten7x2k9q", "{env.GH_PAT}"),
+        ("CHAT", "https://example.test/a/Bison7x2k9q", "POST /a/Bison7x2k9q", "POST {env.CHAT.path}"),
+        ("CURL", "-u ada:Dingo7x2k9q", "wrong: Dingo7x2k9q", "wrong: {env.CURL.word1}"),
+        ("CACHE", "redis://ada:quokka4@cache", "AUTH ada quokka4", "AUTH ada {env.CACHE.password}"),
+        ("WIFI", "correct moose battery", "correct moose battery", "{env.WIFI}"),
+        ("A\"B", "Eland7x2k9q", "Eland7x2k9q", "{env.A_B}"),
+    ] {
+        inherit_variable(name, value);
+        assert_eq!(redact(printed), expected);
+    }
+    assert_eq!(redact_file(r#"["ghp_Marten7x2k9q"]"#), r#"["{env.GH_PAT}"]"#);
+}
+
+#[test]
+fn an_inherited_value_that_may_be_data_or_a_word_of_the_results_stays_in_them() {
+    for value in
+        ["G1c-realtime", "linearizable-register", "latency_p999", "2027-01-09T02:26:53Z", "[100, 200]"]
+    {
+        inherit_variable("CHOICE", value);
+        assert_eq!((redact_known(value).as_str(), &*redact_file(value)), (value, value));
+        assert!(!contains_secret(value));
+    }
+    inherit_variable("GREETING", "ready for the next release");
+    assert_eq!(Stream::default().push(b"ready"), b"ready");
+}
+
+#[test]
+fn an_inherited_value_that_the_user_has_written_is_hidden_only_under_a_secret_name() {
+    inherit_variable("CLUSTER", "Koala7x2k9q");
+    inherit_variable("KOALA_TOKEN", "Koala8y3m1r");
+    keep_text("--cluster Koala7x2k9q --as Koala8y3m1r");
+    assert_eq!(redact("Koala7x2k9q Koala8y3m1r"), "Koala7x2k9q {env.KOALA_TOKEN}");
+}
+
+#[test]
+fn a_key_in_a_command_leaves_logs_but_stays_in_the_command() {
+    let command = "deps/seed-0a1b2c3d4e5f -XX:+HeapDumpOnError -u ada:Raven7x2k9q -pRaven8y3m1r";
+    declare_within(command);
+    assert_eq!(redact(command), "deps/seed-0a1b2c3d4e5f -XX:+HeapDumpOnError -u ada:REDACTED -REDACTED");
+    assert_eq!(redact_known(command), command);
+}
+
+#[test]
+fn a_part_of_a_text_has_no_piece_of_a_secret() {
+    hide("CUT", "Walrus-7x2k9q");
+    assert_eq!(redact_part(b"a Walrus-7x2k9q b", 9..17), b"{env.CUT} b");
+    assert_eq!(redact_part(b"a Walrus-7x2k9q b", 0..9), b"a {env.CUT}");
 }

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::sync::{PoisonError, RwLock};
 
-use super::detection::{is_setting, parts};
+use super::detection::{is_setting, parts, unnamed_keys};
 use super::named::{add_named, is_generated_variable};
 use super::registry::{Origin, add, registry};
 use crate::Template;
@@ -53,7 +53,8 @@ pub(super) fn look_up(name: &str) -> Option<String> {
     std::env::var(name).ok().or_else(defined).or_else(|| {
         let (variable, wanted) = name.split_once('.')?;
         let whole = look_up(variable)?;
-        let (_, value) = parts(variable, &whole).into_iter().find(|(part, _)| part == wanted)?;
+        let mut all = parts(variable, &whole).into_iter().chain(unnamed_keys(&whole));
+        let (_, value) = all.find(|(part, _)| part == wanted)?;
         Some(value.to_owned())
     })
 }
