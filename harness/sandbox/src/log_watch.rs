@@ -10,11 +10,25 @@ use regex_lite::Regex;
 use crate::assertions::SdkFindings;
 
 /// How sanitizers and race detectors begin their reports. These lines are fatal in any log, as if `fatal-log`
-/// matched them. The tools are LLVM's and GCC's sanitizers, Go's race detector, and Helgrind.
-const DETECTORS: &str =
-    r"(ERROR|WARNING): \w+Sanitizer: |:\d+:\d+: runtime error: |WARNING: DATA RACE|Possible data race during";
+/// matched them. So each form is as narrow as its tool allows, and a program's own messages do not match.
+const DETECTORS: [&str; 6] = [
+    // The sanitizers of LLVM and GCC, after the id of the process. Their other warnings report no bug.
+    r"==\d+==(ERROR: \w+Sanitizer: |WARNING: MemorySanitizer: use-of-uninitialized-value)",
+    r"WARNING: ThreadSanitizer: .+ \(pid=\d+\)",
+    // UndefinedBehaviorSanitizer names only a place, and may add colours. The place is in a source file of C or
+    // C++, where the headers of the library have no extension. Otherwise it is in a binary, or unknown.
+    concat!(
+        r"(\.(?i:c|cc|cpp|cxx|c\+\+|cppm|cu|m|mm|h|hh|hpp|hxx|def|inc|inl|ipp|tcc|tpp|l|y|ll|yy)|/include/\S+|<stdin>)",
+        r"(:\d+:\d+|\(\d+,\d+\)):(\x1b\[\d+m)* runtime error: ",
+    ),
+    r"(\+0x[0-9a-f]+\)( \(BuildId: \w+\))?|<unknown>):(\x1b\[\d+m)* runtime error: ",
+    // Go's race detector.
+    r"WARNING: DATA RACE\W*$",
+    // Helgrind.
+    r"Possible data race during (read|write) of size \d+ at 0x",
+];
 /// Each of those lines has one of these texts, which are much faster to find.
-const DETECTOR_WORDS: [&str; 4] = ["Sanitizer: ", ": runtime error: ", "DATA RACE", "data race during"];
+const DETECTOR_WORDS: [&str; 4] = ["Sanitizer: ", " runtime error: ", "DATA RACE", "data race during"];
 /// How language runtimes begin their reports, and how servers report a segmentation fault of a worker
 /// process.
 const REPORTS: [&str; 9] = [
@@ -128,19 +142,50 @@ impl LogWatch {
     pub fn findings(&self) -> LogFindings {
         let findings = self.findings.lock().unwrap_or_else(PoisonError::into_inner).clone();
         let own = self.fatal.as_ref().map_or_default(|fatal| format!("(?:{fatal})|"));
-        LogFindings { fatal_pattern: own + DETECTORS, ..findings }
+        LogFindings { fatal_pattern: own + &DETECTORS.join("|"), ..findings }
     }
 }
 
 /// Whether a line begins the report of a race detector or a sanitizer.
 pub fn is_of_detector(line: &str) -> bool {
-    static PATTERN: LazyLock<Regex> = LazyLock::new(|| Regex::new(DETECTORS).expect("the pattern is valid"));
+    static PATTERN: LazyLock<Regex> =
+        LazyLock::new(|| Regex::new(&DETECTORS.join("|")).expect("the pattern is valid"));
     DETECTOR_WORDS.iter().any(|word| line.contains(word)) && PATTERN.is_match(line)
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn only_the_own_forms_of_a_tool_are_its_reports() {
+        for line in [
+            "==32259==ERROR: LeakSanitizer: detected memory leaks",
+            "\x1b[1m\x1b[31m==kv==32266==ERROR: AddressSanitizer: heap-use-after-free on address 0x602000000010",
+            "==32289==ERROR: ThreadSanitizer: SEGV on unknown address 0x000000000000",
+            "==6757==WARNING: MemorySanitizer: use-of-uninitialized-value",
+            "\x1b[1m\x1b[31mWARNING: ThreadSanitizer: data race (pid=32274)",
+            "\x1b[1mkv.c:5:41:\x1b[1m\x1b[31m runtime error: \x1b[1m\x1b[0m\x1b[1msigned integer overflow",
+            "kv.cpp(5,41): runtime error: signed integer overflow",
+            "/usr/include/c++/14/optional:475:9: runtime error: load of value 7",
+            "(/srv/kv+0x12d5): runtime error: control flow integrity check failed",
+            "worker | WARNING: DATA RACE\r",
+        ] {
+            assert!(is_of_detector(line), "{line}");
+        }
+        for line in [
+            "15:33:18: runtime error: the last shutdown was not clean",
+            "2027-01-09T15:33:18: runtime error: retrying",
+            "rules.lua:3:5: runtime error: no such field",
+            "ERROR: HtmlSanitizer: removed a script",
+            "WARNING: InputSanitizer: the name is too long",
+            "==7==WARNING: AddressSanitizer: CombinedAllocator allocation overflow: 0xffffffffffffffff bytes",
+            "WARNING: DATA RACE detection is off",
+            "Possible data race during the upgrade, taking the lock",
+        ] {
+            assert!(!is_of_detector(line), "{line}");
+        }
+    }
 
     #[test]
     fn reports_of_common_tools_are_found() {
