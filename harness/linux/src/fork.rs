@@ -1,11 +1,12 @@
-//! `fork` without `exec`. That is safe only in a process with a single thread.
+//! `fork` without `exec`. That is safe only in a process with a single thread, or if the child makes only
+//! system calls.
 
 use std::fs;
 use std::io::{self, Read, Write};
 use std::panic::UnwindSafe;
 use std::time::{Duration, Instant};
 
-use rustix::process::{Pid, WaitOptions, waitpid};
+use rustix::process::{Pid, Signal, WaitOptions, kill_process, waitpid};
 
 use crate::namespace;
 
@@ -74,5 +75,47 @@ pub fn enter_mapped_user_namespace(maps: &[String; 2]) -> io::Result<()> {
     match waitpid(Some(child), WaitOptions::empty())?.and_then(|(_, status)| status.exit_status()) {
         Some(0) => Ok(()),
         status => Err(io::Error::from_raw_os_error(status.unwrap_or(libc::EINTR))),
+    }
+}
+
+/// A stopped copy of this process, on which a change can be tried out. Dropping it kills the copy.
+pub(crate) struct StoppedChild(Pid);
+
+impl StoppedChild {
+    #[expect(unsafe_code, reason = "the standard library cannot fork without executing a program")]
+    pub(crate) fn fork() -> io::Result<StoppedChild> {
+        let parent = std::process::id().cast_signed();
+        // SAFETY: The child makes only system calls, so it needs no lock that another thread may hold.
+        let child = unsafe { libc::fork() };
+        if child == 0 {
+            // SAFETY: These calls take only numbers, and the last ends the child without destructors.
+            unsafe {
+                libc::prctl(libc::PR_SET_PDEATHSIG, libc::c_ulong::from(libc::SIGKILL.cast_unsigned()));
+                // A program that was executed is dumpable, even if this process is not.
+                libc::prctl(libc::PR_SET_DUMPABLE, libc::c_ulong::from(1_u8));
+                while libc::getppid() == parent {
+                    libc::kill(libc::getpid(), libc::SIGSTOP);
+                }
+                libc::_exit(0)
+            }
+        }
+        let child = Some(child).filter(|pid| *pid > 0).and_then(Pid::from_raw);
+        let child = child.ok_or_else(io::Error::last_os_error)?;
+        match rustix::io::retry_on_intr(|| waitpid(Some(child), WaitOptions::UNTRACED))? {
+            Some((_, status)) if status.stopped() => Ok(StoppedChild(child)),
+            _ => Err(io::Error::other("a child process has ended at once")),
+        }
+    }
+
+    pub(crate) fn pid(&self) -> i32 {
+        self.0.as_raw_pid()
+    }
+}
+
+impl Drop for StoppedChild {
+    fn drop(&mut self) {
+        // Both calls fail only if the child is gone.
+        let _ = kill_process(self.0, Signal::KILL);
+        let _ = rustix::io::retry_on_intr(|| waitpid(Some(self.0), WaitOptions::empty()));
     }
 }

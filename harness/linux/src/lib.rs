@@ -21,6 +21,7 @@ pub mod refusals;
 pub mod tun;
 
 pub mod ptrace;
+pub mod read_only;
 pub mod seccomp;
 pub mod vdso;
 

@@ -17,7 +17,8 @@ use std::io;
 use std::os::unix::fs::FileExt;
 use std::path::Path;
 
-use crate::tree;
+use crate::fork::StoppedChild;
+use crate::{read_only, tree};
 
 /// Size of a jump instruction in bytes.
 const JUMP: usize = 5;
@@ -153,6 +154,11 @@ impl Vdso {
         Ok(Vdso { image, functions, room })
     }
 
+    /// Changes the clock of a child process, to find out whether this machine allows that.
+    pub fn try_out(&self) -> io::Result<()> {
+        self.set(StoppedChild::fork()?.pid(), Some(&Parameters::default()))
+    }
+
     /// Sets the clock error of a process; `None` restores the true clock. Every thread of the process must be
     /// stopped.
     ///
@@ -161,21 +167,22 @@ impl Vdso {
     pub fn set(&self, pid: i32, wanted: Option<&Parameters>) -> io::Result<()> {
         let mapping = self.mapping(pid)?;
         let is_changed = self.is_changed(&mapping)?;
+        let parameters = wanted.copied().unwrap_or_default().bytes();
+        let mut changes = Vec::new();
         if !is_changed && wanted.is_some() {
             if self.is_entered(pid, &mapping)? {
                 return Err(io::Error::new(io::ErrorKind::ResourceBusy, "a thread is just reading the time"));
             }
-            mapping.write(self.room, code::bytes())?;
+            changes.push((mapping.address(self.room), code::bytes()));
         }
         if is_changed || wanted.is_some() {
-            let parameters = wanted.copied().unwrap_or_default();
-            mapping.write(self.room + code::parameters(), &parameters.bytes())?;
+            changes.push((mapping.address(self.room + code::parameters()), &parameters));
         }
         for function in &self.functions {
             let beginning = if wanted.is_some() { &function.jump } else { self.original(function) };
-            mapping.write(function.offset, beginning)?;
+            changes.push((mapping.address(function.offset), beginning));
         }
-        Ok(())
+        read_only::write(pid, &changes)
     }
 
     /// Whether a process has the `wanted` clock error, or the true clock for `None`.
@@ -191,11 +198,17 @@ impl Vdso {
         Ok(current[MARK_BYTES..] == wanted[MARK_BYTES..])
     }
 
-    /// Stops a process from passing [`MARK`] when it reads the clock. The process may keep running, since
-    /// only a single byte is written.
+    /// Stops a process from passing [`MARK`] when it reads the clock. Only a single byte is written, so the
+    /// process may keep running if [`read_only::write`] allows that.
     pub fn unmark(&self, pid: i32) -> io::Result<()> {
         let mapping = self.mapping(pid)?;
-        if self.is_changed(&mapping)? { mapping.write(self.room + code::parameters(), &[0]) } else { Ok(()) }
+        let (address, mut mark) = (mapping.address(self.room + code::parameters()), [0]);
+        mapping.memory.read_exact_at(&mut mark, address)?;
+        if mark != [0] && self.is_changed(&mapping)? {
+            read_only::write(pid, &[(address, &[0])])
+        } else {
+            Ok(())
+        }
     }
 
     /// Finds the vDSO of a process, and checks that it matches `self`.
@@ -273,8 +286,9 @@ impl Mapping {
             let (begin, end) = line.split(' ').next()?.split_once('-')?;
             Some((u64::from_str_radix(begin, 16).ok()?, u64::from_str_radix(end, 16).ok()?))
         });
-        let (begin, end) = range.ok_or_else(|| io::Error::other("no vDSO is mapped"))?;
-        let memory = File::options().read(true).write(!folder.ends_with("self")).open(folder.join("mem"))?;
+        let (begin, end) =
+            range.ok_or_else(|| io::Error::new(io::ErrorKind::NotFound, "no vDSO is mapped"))?;
+        let memory = File::open(folder.join("mem"))?;
         Ok(Mapping { memory, begin, length: (end - begin) as usize })
     }
 
@@ -286,10 +300,6 @@ impl Mapping {
         let mut image = vec![0; self.length];
         self.memory.read_exact_at(&mut image, self.begin)?;
         Ok(image)
-    }
-
-    fn write(&self, offset: usize, bytes: &[u8]) -> io::Result<()> {
-        self.memory.write_all_at(bytes, self.address(offset))
     }
 }
 

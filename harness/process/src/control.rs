@@ -6,7 +6,7 @@
 use std::io::{self, Write};
 use std::ops::AddAssign;
 
-use rashomon_core::{DurationRange, FaultId, HeldCall, NodeId, Seed, TRUE_RATE, WallClock};
+use rashomon_core::{DurationRange, FaultId, FaultKind, HeldCall, NodeId, Seed, TRUE_RATE, WallClock};
 use serde::{Deserialize, Serialize};
 
 /// The longest line in either direction.
@@ -119,6 +119,13 @@ pub enum Report {
     /// The supervisor cannot control the program's clock, syncs or clients any more, and is about to end the
     /// program.
     LostControl,
+    /// The supervisor could not inject a fault. The program keeps running.
+    NotInjected {
+        /// The kind of the fault.
+        kind: FaultKind,
+        /// The cause.
+        reason: String,
+    },
     /// An order was carried out.
     Done {
         /// The order's number.

@@ -160,6 +160,7 @@ impl LiveWorld {
                 node.has_lost_control = true;
                 self.events.push_back(Event::LostControl { node: id });
             }
+            Report::NotInjected { kind, reason } => self.operations.impacts.add_failure(kind, id, reason),
             Report::Prepared => self.checks.start(node, &self.backends),
             Report::Ready => {
                 tracing::info!("{id} is ready");

@@ -216,6 +216,7 @@ impl LiveWorld {
         self.operations.custom.interrupt(disruption.kind());
         self.backends.programs.disks.before_fault(&mut self.nodes, id, disruption)?;
         FaultRecord::inject(self, id, disruption)?;
+        self.operations.impacts.check_injected(disruption.kind())?;
         self.backends.programs.disks.after_fault(&self.nodes, disruption)?;
         self.backends.iter_mut().try_for_each(|backend| backend.after_fault(&mut self.nodes, id, disruption))
     }

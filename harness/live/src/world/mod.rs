@@ -233,7 +233,10 @@ impl World for LiveWorld {
     fn heal(&mut self, id: FaultId) -> Result<Impact, WorldError> {
         let impact = self.change_faults(|world| {
             world.backends.iter_mut().try_for_each(|backend| backend.before_heal(&world.nodes, id))?;
-            FaultRecord::heal(world, id)
+            let kind = world.faults.kind(id);
+            let impact = FaultRecord::heal(world, id)?;
+            // A node may have reported its failure only after the injection, as after a restart.
+            kind.map_or(Ok(()), |kind| world.operations.impacts.check_injected(kind)).map(|()| impact)
         });
         let ready_by = self.active_clock().deadline(self.now(), self.starts.restart_timeout);
         self.nodes.iter_mut().for_each(|node| node.lifecycle.set_deadline(ready_by.clone()));

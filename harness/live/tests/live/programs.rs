@@ -5,7 +5,8 @@ use std::path::Path;
 use std::process::ExitCode;
 use std::time::Duration;
 
-use rashomon_core::{Counter, Disruption, Event, NodeId, Skew, Time, World};
+use rashomon_core::{Counter, Disruption, Event, FaultId, NodeId, Skew, Time, World};
+use rashomon_linux::{read_only, tree};
 use rashomon_live::{Config, LiveWorld};
 
 use crate::support::{self, TestCluster, is_alive, nodes, state};
@@ -22,6 +23,7 @@ tests![
     a_slow_disk_delays_the_syncs_of_a_program,
     a_program_uses_the_wrong_clock_of_its_machine: check_clocks,
     a_clock_changes_below_a_parent_that_sends_signals: check_clocks,
+    a_clock_that_cannot_be_changed_is_an_error_with_the_cause: check_clocks,
     the_setup_sees_the_disk_of_a_node: check_own_disks,
     later_full_disks_sometimes_leave_a_little_space: check_own_disks,
 ];
@@ -202,6 +204,33 @@ fn a_clock_changes_below_a_parent_that_sends_signals() {
         cluster.world.verify_healed().unwrap();
     }
     assert!(!cluster.events.iter().any(|event| matches!(event, Event::LostControl { .. })));
+}
+
+fn a_clock_that_cannot_be_changed_is_an_error_with_the_cause() {
+    let mut cluster = cluster("echo serving; exec sleep 1000");
+    let supervisor = cluster.world.pids()[&NodeId(1)];
+    let program = tree::descendants(supervisor as i32).unwrap()[0];
+    let maps = std::fs::read_to_string(format!("/proc/{program}/maps")).unwrap();
+    let vdso = maps.lines().find(|line| line.ends_with("[vdso]")).unwrap().split('-').next().unwrap();
+    // The header of an ELF library has padding here, so the program does not notice the change.
+    let padding = u64::from_str_radix(vdso, 16).unwrap() + 15;
+    let pause = cluster.inject(&Disruption::Pause { nodes: nodes(&[1]) });
+    read_only::write(program, &[(padding, &[1])]).unwrap();
+    cluster.heal(pause);
+
+    let clock = Disruption::Clock { nodes: nodes(&[1]), skew: Skew::Ahead(Duration::from_hours(1)) };
+    // On a busy machine, only the healing learns of the failure.
+    let _ = cluster.world.inject(FaultId(9), &clock);
+    cluster.until("reported", |cluster| {
+        let log = std::fs::read_to_string(cluster.dir.path().join("nodes/n1/stderr.log"));
+        log.unwrap().contains("cannot be changed")
+    });
+    let error = cluster.world.heal(FaultId(9)).unwrap_err().to_string();
+    assert!(
+        error.contains("`clock` could not be injected at n1") && error.contains("another tool"),
+        "{error}"
+    );
+    cluster.world.verify_healed().unwrap();
 }
 
 fn the_setup_sees_the_disk_of_a_node() {

@@ -4,6 +4,7 @@
 //! wrong time. A forked process inherits the wrong clock. After an `exec`, a process sees the true time for a
 //! moment, until the thread finds it and changes its clock again.
 
+use std::collections::BTreeMap;
 use std::fs::File;
 use std::io;
 use std::sync::Arc;
@@ -12,17 +13,22 @@ use std::sync::mpsc::{Receiver, RecvTimeoutError, Sender, channel};
 use std::thread::Builder;
 use std::time::{Duration, Instant, SystemTime};
 
-use rashomon_core::{Skew, TRUE_RATE, WallClock};
-use rashomon_linux::tree;
+use rashomon_core::{FaultKind, Skew, TRUE_RATE, WallClock};
 use rashomon_linux::vdso::{MAX_STROBES, Parameters, Vdso};
+use rashomon_linux::{doing, tree};
 use rashomon_process::clock::Clock;
 use rustix::process::{Signal, pidfd_send_signal};
 
+use super::faults::report_not_injected;
 use super::preempt;
 
 /// How long it may take to change the clocks of all processes, or to stop one process. A thread that is in a
 /// sync stops only when the sync ends.
 const TIMEOUT: Duration = Duration::from_secs(10);
+/// How often in a row the clock of a process is tried after an error that is likely to stay, and the pause
+/// between the attempts. The program runs during these pauses.
+const MAX_FAILURES: u32 = 4;
+const FAILURE_PAUSE: Duration = Duration::from_millis(100);
 /// Delay between an `exec` and the first check of all processes. The interval then doubles up to
 /// `LAST_CHECK`.
 const FIRST_CHECK: Duration = Duration::from_micros(200);
@@ -46,14 +52,16 @@ impl ProgramClock {
     /// Returns an error if the clocks of programs cannot be changed on this machine.
     pub(super) fn check() -> Result<(), String> {
         static RESULT: std::sync::OnceLock<Result<(), String>> = std::sync::OnceLock::new();
-        RESULT.get_or_init(|| Vdso::read().map(drop)).clone()
+        let failed = |error| format!("the clock of a child process cannot be changed: {error}");
+        RESULT.get_or_init(|| Vdso::read()?.try_out().map_err(failed)).clone()
     }
 
     /// Creates an initially correct clock for the descendants of `root`. Clock errors are functions of the
     /// time on `run`.
     pub(super) fn new(root: i32, run: Clock) -> io::Result<ProgramClock> {
         let (messages, queue) = channel();
-        let processes = Processes { root, run, vdso: Vdso::read(), wanted: None, next_check: None };
+        let processes =
+            Processes { root, run, vdso: Vdso::read(), wanted: None, has_changed: false, next_check: None };
         Builder::new().name("clock".to_owned()).spawn(move || processes.run(&queue))?;
         Ok(ProgramClock { messages, reads: Arc::default() })
     }
@@ -94,6 +102,8 @@ struct Processes {
     vdso: Result<Vdso, String>,
     /// The wanted clock error; `None` for a correct clock.
     wanted: Option<Parameters>,
+    /// Whether the clock of any process was ever changed.
+    has_changed: bool,
     /// When the processes are checked next, and the time until the check after that.
     next_check: Option<(Instant, Duration)>,
 }
@@ -117,12 +127,11 @@ impl Processes {
                 Ok(Message::Executes) => self.check_after(FIRST_CHECK),
                 Ok(Message::Reads) => self.unmark(),
                 Err(RecvTimeoutError::Timeout) => {
-                    if let Err(error) = self.apply() {
-                        log!("{error}");
-                    }
                     let pause = self.next_check.take().map_or(LAST_CHECK, |(_, pause)| pause);
-                    if pause < LAST_CHECK {
-                        self.check_after(pause * 2);
+                    match self.apply() {
+                        Err(error) => report_not_injected(FaultKind::Clock, &error),
+                        Ok(()) if pause < LAST_CHECK => self.check_after(pause * 2),
+                        Ok(()) => {}
                     }
                 }
                 Err(RecvTimeoutError::Disconnected) => return,
@@ -139,14 +148,15 @@ impl Processes {
     /// Updates the processes until all have the wanted clock.
     fn apply(&mut self) -> io::Result<()> {
         let vdso = match (&self.vdso, &self.wanted) {
+            (_, None) if !self.has_changed => return Ok(()),
             (Ok(vdso), _) => vdso,
-            (Err(_), None) => return Ok(()),
-            (Err(reason), Some(_)) => return Err(io::Error::other(reason.clone())),
+            (Err(reason), _) => return Err(io::Error::other(reason.clone())),
         };
         let until = Instant::now() + TIMEOUT;
+        let mut failures = BTreeMap::<i32, u32>::new();
         loop {
+            let mut pause = None;
             let mut problem = None;
-            let mut changed = false;
             for pid in tree::descendants(self.root)? {
                 let result = match vdso.shows(pid, self.wanted.as_ref()) {
                     Ok(true) => continue,
@@ -154,18 +164,25 @@ impl Processes {
                         .and_then(|lineage| while_stopped(&lineage, || vdso.set(pid, self.wanted.as_ref()))),
                     Err(error) => Err(error),
                 };
-                changed |= result.is_ok();
-                // A process may also have ended in the meantime. Then the next round does not list it.
-                problem = result.err().map(|error| (pid, error)).or(problem);
-            }
-            match problem {
-                None if !changed => return Ok(()),
-                Some((pid, error)) if Instant::now() > until => {
-                    let reason = format!("the clock of process {pid} cannot be changed: {error}");
-                    return Err(io::Error::new(error.kind(), reason));
-                }
                 // A process that was forked or executed in the meantime is found in the next round.
-                _ => std::thread::sleep(Duration::from_micros(100)),
+                pause = pause.max(Some(Duration::from_micros(100)));
+                let Err(error) = result else {
+                    self.has_changed = true;
+                    continue;
+                };
+                let count = failures.entry(pid).or_default();
+                if !is_transient(&error) {
+                    *count += 1;
+                    pause = Some(FAILURE_PAUSE);
+                }
+                if *count >= MAX_FAILURES || Instant::now() > until {
+                    problem = Some(doing(format!("the clock of process {pid} cannot be changed"))(error));
+                }
+            }
+            match (problem, pause) {
+                (Some(error), _) => return Err(error),
+                (None, Some(pause)) => std::thread::sleep(pause),
+                (None, None) => return Ok(()),
             }
         }
     }
@@ -175,10 +192,21 @@ impl Processes {
     fn unmark(&self) {
         let (Ok(vdso), Ok(processes)) = (&self.vdso, tree::descendants(self.root)) else { return };
         for pid in processes {
-            // If the process has ended, nothing is left to do.
-            let _ = vdso.unmark(pid);
+            // Some kernels need a stopped process. After any other error, the process has ended, or its reads
+            // just stay slow.
+            if vdso.unmark(pid).is_err_and(|error| error.kind() == io::ErrorKind::ResourceBusy) {
+                let _ =
+                    tree::lineage(self.root, pid).and_then(|all| while_stopped(&all, || vdso.unmark(pid)));
+            }
         }
     }
+}
+
+/// Whether an error only says that the process is reading the time, or is ending or executing a program.
+fn is_transient(error: &io::Error) -> bool {
+    use io::ErrorKind::{NotFound, ResourceBusy, UnexpectedEof, WriteZero};
+    matches!(error.kind(), ResourceBusy | NotFound | UnexpectedEof | WriteZero)
+        || error.raw_os_error() == Some(libc::ESRCH)
 }
 
 /// Converts a clock error from a function of the run's time to a function of the true wall clock.

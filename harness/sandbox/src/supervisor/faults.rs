@@ -3,7 +3,7 @@
 use std::io;
 use std::process::{Child, Command};
 
-use rashomon_core::{TRUE_RATE, WallClock};
+use rashomon_core::{FaultKind, TRUE_RATE, WallClock};
 use rashomon_linux::tree;
 use rashomon_process::Unsupported;
 use rashomon_process::clock::Clock;
@@ -27,6 +27,13 @@ pub fn check_slow_disks() -> Result<(), Unsupported> {
 /// says why not.
 pub fn check_clocks() -> Result<(), Unsupported> {
     ProgramClock::check().map_err(Unsupported::Clocks).and_then(|()| check_slow_disks())
+}
+
+/// Tells the harness that a fault is not in effect, so that no verdict claims to have tested it.
+pub(super) fn report_not_injected(kind: FaultKind, reason: &impl ToString) {
+    let reason = reason.to_string();
+    log!("{reason}");
+    rashomon_process::control::report(&Report::NotInjected { kind, reason });
 }
 
 /// The disk and the clock of a program.
@@ -110,15 +117,16 @@ impl MachineFaults {
     }
 
     fn set_clock(&mut self, wall: WallClock) {
-        if let Err(error) = self.clock.set(wall.clone()) {
-            log!("{error}");
-            if wall.is_correct() {
-                log!("the program is ended, since its clock stays wrong");
+        match self.clock.set(wall.clone()) {
+            Ok(()) => {}
+            Err(error) if wall.is_correct() => {
+                log!("the program is ended, since its clock stays wrong: {error}");
                 rashomon_process::control::report(&Report::LostControl);
                 if let Err(error) = tree::kill(self.root) {
                     log!("{error}");
                 }
             }
+            Err(error) => report_not_injected(FaultKind::Clock, &error),
         }
         self.wall = wall;
     }

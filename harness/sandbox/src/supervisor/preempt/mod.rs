@@ -13,6 +13,7 @@ mod waking;
 use std::sync::OnceLock;
 use std::sync::mpsc::{Sender, channel};
 
+use rashomon_core::FaultKind;
 use rashomon_linux::ptrace::Tracee;
 use rashomon_linux::tree;
 use rashomon_process::Unsupported;
@@ -21,6 +22,7 @@ use rashomon_process::control::{Preemption, Report, report};
 use rustix::process::{Pid, WaitStatus};
 use rustix::thread::{CapabilitySet, capabilities};
 
+use super::faults::report_not_injected;
 use task::Task;
 use tracer::Tracer;
 
@@ -65,8 +67,10 @@ pub(super) fn set(preemption: Option<Preemption>, root: i32, clock: Clock) {
         }
         sender
     });
-    // If the thread did not start, the fault has no effect.
-    let _ = tracer.send(Message::Set(preemption));
+    let begins = preemption.is_some();
+    if tracer.send(Message::Set(preemption)).is_err() && begins {
+        report_not_injected(FaultKind::Preempt, &"the thread that traces the program did not start");
+    }
 }
 
 /// Passes a result of `wait` to the tracer. The tracer cannot wait itself, because the kernel reports its

@@ -22,7 +22,7 @@ use std::ops::RangeInclusive;
 use std::sync::mpsc::Receiver;
 use std::time::Duration;
 
-use rashomon_core::{HeldCall, Time};
+use rashomon_core::{FaultKind, HeldCall, Time};
 use rashomon_linux::ptrace::{Stop, SystemCall, Tracee};
 use rashomon_linux::tree;
 use rashomon_process::clock::Clock;
@@ -34,6 +34,7 @@ use super::calls::{Holdable, Interruption, sets_signal_mask};
 use super::choice::Choice;
 use super::task::{Task, ignored_by_default};
 use super::waking::Look;
+use crate::supervisor::faults::report_not_injected;
 
 const EINTR: i64 = -(libc::EINTR as i64);
 /// The kernel turns this result into `EINTR` if a signal handler runs, and otherwise repeats the call.
@@ -178,7 +179,15 @@ impl Tracer {
             is_done &= !has_skipped;
         }
         if is_done && let Some(error) = refusal {
-            log!("some threads cannot be held, since ptrace fails: {error}");
+            let mut tasks = tree::descendants(self.root)?.into_iter().flat_map(Task::of_process);
+            if tasks.any(|task| task.is_our_tracee()) {
+                log!("some threads cannot be held, since ptrace fails: {error}");
+            } else {
+                report_not_injected(
+                    FaultKind::Preempt,
+                    &format!("no thread can be held, since ptrace fails: {error}"),
+                );
+            }
         }
         Ok(is_done)
     }

@@ -60,7 +60,7 @@ impl Original {
         let schedule =
             folder.schedule().map_err(unreadable)?.ok_or_else(|| wrong("the run has no schedule"))?;
         let (mut file, _) = rashomon_plan::read(&folder.plan_file())?;
-        portable::locate(&mut file, &folder.plan_file(), LOCAL_MACHINE)?.into_iter().for_each(note);
+        portable::locate(&mut file, &folder.plan_file(), None, LOCAL_MACHINE)?.into_iter().for_each(note);
         let request = Request::new(file).on(Environment::Processes, LOCAL_MACHINE);
         let plan = request.resolve_or(0).map_err(|error| wrong(&error.reason))?;
         // The history only decides which faults are tried first.
