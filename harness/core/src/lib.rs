@@ -100,7 +100,7 @@ pub use id::{FaultId, Link, NodeId, Process, RunId};
 pub use inert::{inert, is_control};
 pub use invariant::{Invariant, Violation};
 pub use links::{Links, is_transport};
-pub use machine::{DataOutside, DiskKind, FabricKind, Shown};
+pub use machine::{DiskKind, FabricKind, Shown};
 pub use membership::MembershipChange;
 pub use names::NodeNames;
 pub use op::{Kind, Op, Phase};

@@ -79,16 +79,6 @@ impl FromStr for DiskKind {
     }
 }
 
-/// Evidence that a node stores its data outside the disk that Rashomon controls. A power failure then tests
-/// nothing.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub enum DataOutside {
-    /// The node wrote to no file on its disk. It may also have no data at all.
-    NoFiles,
-    /// The node uses another place, which the text describes.
-    Elsewhere(String),
-}
-
 /// What a run of a program for Maelstrom prints on standard error while it runs.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Shown {

@@ -16,6 +16,7 @@ mod world;
 
 mod start;
 mod checks;
+mod disk_use;
 mod leaders;
 mod operations;
 mod suite;

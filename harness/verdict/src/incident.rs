@@ -38,6 +38,8 @@ pub enum Incident {
     MissedPoints { count: usize, first: String },
     /// A node did not understand a request of the workload.
     Rejected { request: String, error: String },
+    /// A step of the rehearsal never worked before the first fault.
+    FailedRehearsal { text: String },
     /// The closing phase of the workload reached its time limit.
     ClosingTimedOut,
     /// The final reads reached their time limit.
@@ -76,8 +78,9 @@ pub enum Incident {
     TestsUnobserved,
     /// The command `load` never got a reply.
     LoadUnanswered,
-    /// The power failures could lose no data, since a program writes a file outside its disk instead.
-    DataOutside { node: NodeId, file: String },
+    /// The power failures could lose no data, since no node changed its disk for a write. `file` is one that a
+    /// node has open for writing elsewhere.
+    DataOutside { file: Option<String> },
     /// A fault of the plan was never injected.
     NeverFired { step: String },
     /// The start and the warm-up left too little of the budget for a fault.
@@ -103,7 +106,7 @@ impl Incident {
             Incident::Overloaded { .. } | Incident::StarvedMeasurement { .. } | Incident::StalledBaseline => {
                 Cause::Starved
             }
-            Incident::Rejected { .. } => Cause::Rejected,
+            Incident::Rejected { .. } | Incident::FailedRehearsal { .. } => Cause::Rejected,
             Incident::ClosingTimedOut
             | Incident::FinalReadsTimedOut { .. }
             | Incident::BacklogTimedOut { .. }
@@ -171,6 +174,7 @@ impl fmt::Display for Incident {
             Incident::Rejected { request, error } => {
                 write!(f, "rejected: the workload's request {request:.200} was not understood by {error}")
             }
+            Incident::FailedRehearsal { text } => write!(f, "the rehearsal failed: {text}"),
             Incident::ClosingTimedOut => write!(f, "the closing phase of the workload did not end in time"),
             Incident::FinalReadsTimedOut { missing, total } => {
                 write!(f, "the time for final reads is over; {missing} of {total} final reads are missing")
@@ -270,10 +274,11 @@ impl fmt::Display for Incident {
             Incident::LoadUnanswered => {
                 write!(f, "too little tested: `load` got no reply from any node; see load.log")
             }
-            Incident::DataOutside { node, file } => write!(
+            Incident::DataOutside { file } => write!(
                 f,
-                "too little tested: no power failure could lose data, since {node} writes to {file:.200}. \
-                 Move that file into {{dir}}, or leave out `power-off`"
+                "too little tested: no power failure could lose data, since no node changed a file in {{dir}} \
+                 while writes were acknowledged{}. Keep the data in {{dir}}, or leave out `power-off`",
+                file.as_ref().map_or_default(|file| format!(", and one writes to {file:.200}"))
             ),
             Incident::NeverFired { step } => write!(f, "too little tested: {step}"),
             Incident::NoTimeForFaults { seconds } => {

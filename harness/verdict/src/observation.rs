@@ -122,6 +122,7 @@ impl DeadlineKind {
 
 /// A fault that was injected.
 #[derive(Clone, Debug, Serialize, Deserialize)]
+#[expect(clippy::struct_excessive_bools, reason = "each is a fact of its own")]
 pub struct InjectedFault {
     /// The number of the fault in the schedule.
     pub id: FaultId,
@@ -149,6 +150,9 @@ pub struct InjectedFault {
     pub took_effect: bool,
     /// Whether it is a custom fault that could not be healed.
     pub has_failed_heal: bool,
+    /// Whether it is a power failure of a system that keeps no data on the disks of its nodes.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub lacked_data: bool,
     /// When all nodes were ready again. `None` if the next fault or the end of the run came first.
     pub ready: Option<Time>,
     /// The calls that the fault has held, if it is a `preempt`.
@@ -183,6 +187,7 @@ impl InjectedFault {
             is_internal: false,
             took_effect: true,
             has_failed_heal: false,
+            lacked_data: false,
             ready: None,
             held: Vec::new(),
         }

@@ -81,8 +81,12 @@ impl TrialSpan {
         {
             // A slow disk only prepares another fault.
             (TrialStatus::Skipped, "the time limit came first".to_owned())
+        } else if own.iter().any(|fault| fault.lacked_data) {
+            (TrialStatus::Skipped, "only a kill, since the writes changed no disk".to_owned())
         } else if coverage == Some(Observed::No) {
             (TrialStatus::Unobserved, "not observed: no request, health check or test noticed it".to_owned())
+        } else if has_effect && coverage == Some(Observed::ByCalls) {
+            (TrialStatus::Passed, describe(None, recovery) + ", and its callers hid the outage")
         } else if has_effect && coverage == Some(Observed::ByOwnHealthCheck) {
             (TrialStatus::Passed, describe(None, recovery) + ", but only its own health check depends on it")
         } else if has_effect || self.is_quiet {
@@ -147,7 +151,7 @@ pub(crate) fn conclude(
         results.push(result);
     }
     let advice = match record.ended {
-        ended if ended.is_aborted() => ended.to_string(),
+        ended if ended.is_aborted() || ended == Ended::Unrehearsed => ended.to_string(),
         Ended::TimeLimit if findings.is_empty() => "a longer --time-limit runs them".to_owned(),
         Ended::Budget => "a longer --budget runs them".to_owned(),
         _ => "--keep-going runs them".to_owned(),

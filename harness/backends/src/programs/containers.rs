@@ -6,7 +6,7 @@ use std::net::Ipv4Addr;
 use std::os::fd::OwnedFd;
 use std::sync::Arc;
 
-use rashomon_core::{DataOutside, NodeId};
+use rashomon_core::NodeId;
 use rashomon_linux::mount::mount_private;
 use rashomon_net::names::{self, Names};
 use rashomon_process::machine::Machine;
@@ -222,12 +222,11 @@ impl Containers {
 
     /// Looks for a volume that a container can write, and that no power failure affects. All its other files
     /// are on its disk, or in memory that a restart loses.
-    pub(super) fn data_outside_disk(&self, context: NodeContext<'_>) -> Option<DataOutside> {
+    pub(super) fn shared_volume(&self, context: NodeContext<'_>) -> Option<String> {
         let node = context.node;
         let mut mounts = context.role().mounts().iter();
         let shared = mounts.find(|mount| !mount.is_read_only && self.home(node, mount).is_none())?;
-        let sign = format!("{node} shares {} with other nodes", shared.target.display());
-        Some(DataOutside::Elsewhere(secrets::redact(&sign)))
+        Some(secrets::redact(&shared.target.to_string_lossy()))
     }
 
     /// Removes the empty mount points that containers have left in the run's folder.

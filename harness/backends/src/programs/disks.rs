@@ -7,8 +7,7 @@ use std::sync::Arc;
 
 use rand::RngExt;
 use rashomon_core::{
-    Breakpoint, DataOutside, DiskKind, Disruption, DurationRange, FaultId, NodeId, Point, Seed, Time,
-    WorldError,
+    Breakpoint, DiskKind, Disruption, DurationRange, FaultId, NodeId, Point, Seed, Time, WorldError,
 };
 use rashomon_disk::{Control, Crash};
 use rashomon_linux::namespace::own_mounts;
@@ -18,8 +17,7 @@ use rashomon_process::logging::OrLog;
 use rashomon_process::machine::{Machine, Pending};
 use rashomon_process::notice::Notices;
 use rashomon_sandbox::container::root::Place;
-use rashomon_sandbox::disk::{Disk, damage};
-use rashomon_user_text::secrets;
+use rashomon_sandbox::disk::{Disk, FileTime, damage};
 
 use super::evidence::{self, Evidence, Files};
 use super::mounted::MountedDisk;
@@ -381,26 +379,15 @@ impl Disks {
         Ok(all)
     }
 
-    /// Looks for a link that leads outside the node's disks, or for disks without data.
-    pub(super) fn data_outside(&self, node: &Node) -> io::Result<Option<DataOutside>> {
-        if !self.has_disk(node.id) {
-            return Ok(None);
+    /// Whether any disk, or `{shared}`, has changed at this time or later. No operation may be held.
+    pub fn have_changed(&self, nodes: &Nodes, since: FileTime) -> io::Result<bool> {
+        let has_changed = move |disk: &mut Disk| Ok(disk.has_changed(since));
+        for node in nodes.iter().filter(|node| self.has_disk(node.id)) {
+            if self.run(node, has_changed)? {
+                return Ok(true);
+            }
         }
-        self.controls(node.id).try_for_each(Control::disarm)?;
-        let classes = self.control(node.id).map(Control::classes).transpose()?;
-        let survey = self.run(node, |disk| disk.survey())?;
-        let shared = self.shared.disk_of(node.id).map(|_| self.shared.run(|disk| disk.survey()));
-        let shared = shared.transpose()?.unwrap_or_default();
-        let has_written = classes.map_or(survey.has_data, |classes| {
-            classes.iter().any(|(class, _)| class.operation.starts_with("write "))
-        });
-        if !has_written && !shared.has_data {
-            return Ok(Some(DataOutside::NoFiles));
-        }
-        Ok(survey.outward_link.or(shared.outward_link).map(|link| {
-            let link = secrets::redact(&link.to_string_lossy());
-            DataOutside::Elsewhere(format!("the link `{link}` of {} leads outside", node.id))
-        }))
+        self.shared.disk().map_or(Ok(false), |_| self.shared.run(has_changed))
     }
 
     /// Begins to copy the files of a node that is about to start after a crash.

@@ -22,7 +22,7 @@ use std::io;
 use std::sync::Arc;
 use std::time::Duration;
 
-use rashomon_core::{Counter, DataOutside, Event, FaultId, NodeId, Time, TraceEvent, WorldError};
+use rashomon_core::{Counter, Event, FaultId, NodeId, Time, TraceEvent, WorldError};
 use rashomon_disk::{Control, Phase};
 use rashomon_linux::tree;
 use rashomon_net::Network;
@@ -149,13 +149,9 @@ impl Programs {
         self.states.iter().filter(|(_, state)| state.has_damage()).map(|(node, _)| *node).collect()
     }
 
-    /// Looks for a sign that a node keeps data outside its disk, where no power failure can lose it. As a
-    /// side effect, removes the breakpoints of the node's disk.
-    pub fn data_outside_disk(&self, node: &Node) -> io::Result<Option<DataOutside>> {
-        match node.context().filter(|context| context.container().is_some()) {
-            Some(context) => Ok(self.containers.data_outside_disk(context)),
-            None => self.disks.data_outside(node),
-        }
+    /// The path of a volume that a container shares with other nodes. No power failure affects it.
+    pub fn shared_volume(&self, node: &Node) -> Option<String> {
+        self.containers.shared_volume(node.context().filter(|context| context.container().is_some())?)
     }
 
     /// Removes the secrets from the files of the nodes, and the empty mount points of containers. The

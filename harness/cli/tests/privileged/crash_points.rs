@@ -147,16 +147,11 @@ pub(crate) fn a_skip_crashes_between_equal_operations_and_a_replay_keeps_it() {
 }
 
 pub(crate) fn the_verdict_names_data_that_no_power_failure_can_lose() {
-    for (prepare, data, sign, code) in [
-        ("ln -sfn $PWD {dir}/db", "{dir}/db", Some("n1 wrote to no file in {dir}"), 2),
-        ("true", ".", Some("n1 wrote to no file in {dir}"), 2),
-        (
-            "ln -sfn /usr/lib {dir}/lib; exec 7>>app.log",
-            "{dir}",
-            Some("the link `lib` of n1 leads outside"),
-            0,
-        ),
-        ("ln -sfn {dir} {dir}/db; ln -sf /dev/null {dir}/out", "{dir}/db", None, 0),
+    for (prepare, data, code) in [
+        ("ln -sfn $PWD {dir}/db", "{dir}/db", 2),
+        ("echo $$ >{dir}/pid", ".", 2),
+        ("ln -sfn /usr/lib {dir}/lib; exec 7>>app.log", "{dir}", 0),
+        ("ln -sfn {dir} {dir}/db; ln -sf /dev/null {dir}/out", "{dir}/db", 0),
     ] {
         let overrides = format!(
             "node.command = \"sh -c 'mkdir -p {{dir}}/a; {prepare}; \
@@ -168,10 +163,7 @@ pub(crate) fn the_verdict_names_data_that_no_power_failure_can_lose() {
         let Outcome { ended, verdicts } = test(&folder, "");
         let screen = ended.exits(code).screen();
         assert_eq!(screen.contains("no power failure could lose data"), code == 2, "{screen}");
-        assert_eq!(screen.contains("not fully tested: power-off"), sign.is_some(), "{screen}");
-        assert!(
-            sign.is_none_or(|sign| verdicts[0]["untested_faults"].to_string().contains(sign)),
-            "{screen}"
-        );
+        assert_eq!(screen.contains("not fully tested: power-off"), code == 2, "{screen}");
+        assert_eq!(verdicts[0].to_string().contains("without_data"), code == 2, "{screen}");
     }
 }

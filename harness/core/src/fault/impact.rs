@@ -27,6 +27,8 @@ pub enum Counter {
     HeldCalls,
     /// Unsynced bytes that were lost.
     LostBytes,
+    /// Power failures that were only kills, since the system keeps no data on the disks of its nodes.
+    WithoutData,
     /// Fsyncs that were delayed.
     SlowSyncs,
     /// Nodes that used a wrong clock.
@@ -61,6 +63,7 @@ impl Counter {
             Counter::Children => ("process killed", "processes killed"),
             Counter::HeldCalls => ("call held", "calls held"),
             Counter::LostBytes => ("byte lost from a log", "bytes lost from logs"),
+            Counter::WithoutData => ("without data to lose", "without data to lose"),
             Counter::SlowSyncs => ("slow fsync", "slow fsyncs"),
             Counter::Clocks => ("wrong clock", "wrong clocks"),
             Counter::FullDisks => ("disk used up", "disks used up"),

@@ -101,6 +101,7 @@ impl LiveWorld {
         match notice {
             Notice::Completion(process, outcome, hidden_error) => {
                 self.events.extend(hidden_error.map(|reason| Event::Retried { process, reason }));
+                self.disk_use.observe_completion(process, &outcome);
                 if let Outcome::Ok(node, _) = outcome {
                     self.nodes[node].record_reply();
                 }

@@ -18,7 +18,6 @@ mod operational;
 mod capabilities;
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
-use std::io;
 use std::net::SocketAddrV4;
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -27,7 +26,7 @@ use std::time::Duration;
 use rashomon_backends::{Backends, Config, Node, NodeBackend, Nodes};
 use rashomon_clients::Clients;
 use rashomon_core::{
-    ActiveClock, Background, Breakpoints, Call, Connections, DataOutside, Diagnostics, Disruption, Event,
+    ActiveClock, Background, Breakpoints, Call, Connections, Counter, Diagnostics, Disruption, Event,
     FaultId, FaultKind, FaultRecord, Impact, Instrumentation, NodeId, Supervision, Time, UserTests, World,
     WorldError,
 };
@@ -41,6 +40,7 @@ use rashomon_sandbox::log_watch::LogFindings;
 use tokio::sync::mpsc::Receiver;
 
 use crate::checks::Checks;
+use crate::disk_use::DiskUse;
 use crate::leaders::Leaders;
 use crate::operations::Operations;
 use crate::start::{PortClaims, Starts};
@@ -72,6 +72,7 @@ pub struct LiveWorld {
 
     starts: Starts,
     checks: Checks,
+    disk_use: DiskUse,
     leaders: Leaders,
     operations: Operations,
     suite: Suite,
@@ -115,10 +116,9 @@ impl LiveWorld {
         self.backends.programs.disks.check().and_then(|()| self.backends.programs.check_jobs())
     }
 
-    /// Looks for a sign that a node keeps data outside its disk, where no power failure can lose it. As a
-    /// side effect, removes the breakpoints of the node's disk.
-    pub fn data_outside_disk(&self, node: NodeId) -> io::Result<Option<DataOutside>> {
-        self.nodes.get(node).map_or(Ok(None), |node| self.backends.programs.data_outside_disk(node))
+    /// The path of a volume that a container shares with other nodes. No power failure affects it.
+    pub fn shared_volume(&self, node: NodeId) -> Option<String> {
+        self.backends.programs.shared_volume(self.nodes.get(node)?)
     }
 
     /// The files that a program has open for writing, and the paths of its sockets. A container has a file
@@ -194,6 +194,7 @@ impl World for LiveWorld {
 
     fn call(&mut self, call: Call) {
         if !self.operations.membership.accept(&call, &self.nodes) {
+            self.disk_use.observe_call(&call);
             self.clients.pool.call(call);
         }
     }
@@ -231,13 +232,18 @@ impl World for LiveWorld {
     }
 
     fn heal(&mut self, id: FaultId) -> Result<Impact, WorldError> {
-        let impact = self.change_faults(|world| {
+        let lacks_data =
+            self.faults.kind(id) == Some(FaultKind::PowerOff) && matches!(self.disk_use, DiskUse::Unused);
+        let mut impact = self.change_faults(|world| {
             world.backends.iter_mut().try_for_each(|backend| backend.before_heal(&world.nodes, id))?;
             let kind = world.faults.kind(id);
             let impact = FaultRecord::heal(world, id)?;
             // A node may have reported its failure only after the injection, as after a restart.
             kind.map_or(Ok(()), |kind| world.operations.impacts.check_injected(kind)).map(|()| impact)
         });
+        if let Ok(impact) = &mut impact {
+            impact.counts.add(Counter::WithoutData, lacks_data.into());
+        }
         let ready_by = self.active_clock().deadline(self.now(), self.starts.restart_timeout);
         self.nodes.iter_mut().for_each(|node| node.lifecycle.set_deadline(ready_by.clone()));
         impact
@@ -251,6 +257,7 @@ impl World for LiveWorld {
         self.clients.shared.end_warm_up();
         self.clients.pool.end_warm_up();
         self.network.end_warm_up();
+        self.disk_use.end_warm_up(&self.nodes, &self.backends)?;
         self.backends.iter_mut().try_for_each(|backend| backend.end_warm_up(&self.nodes))
     }
 

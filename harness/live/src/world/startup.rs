@@ -23,6 +23,7 @@ use tokio::sync::mpsc::channel;
 
 use super::LiveWorld;
 use crate::checks::Checks;
+use crate::disk_use::DiskUse;
 use crate::leaders::Leaders;
 use crate::operations::Operations;
 use crate::start::{
@@ -114,6 +115,7 @@ impl LiveWorld {
             backends: Backends::choose(&config, &nodes, &machines.clients, &sender),
             starts: Starts::new(config.ready_timeout),
             checks: Checks::new(clock, &sender),
+            disk_use: DiskUse::new(config.disk.is_some()),
             leaders: Leaders::default(),
             operations: Operations::new(&config),
             suite: Suite::new(&config, &machines.clients, &sender),

@@ -4,7 +4,7 @@
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 
-use rashomon_core::{DataOutside, FaultKind, NodeId};
+use rashomon_core::{FaultKind, NodeId};
 use rashomon_plan::Plan;
 use rashomon_results::{Note, NoteKind, UntestedFault};
 use rashomon_verdict::{Incident, Record};
@@ -13,6 +13,7 @@ use super::RunWorld;
 
 /// The folders whose files belong to the kernel.
 const KERNEL_FOLDERS: [&str; 3] = ["/dev", "/proc", "/sys"];
+const NO_CHANGE: &str = "no node changed a file in {dir} while writes were acknowledged";
 
 /// A file or socket that a node has open outside the `folder` of its run.
 pub(super) fn fixed_path(world: &dyn RunWorld, folder: &Path) -> Option<PathBuf> {
@@ -32,45 +33,42 @@ fn paths(world: &dyn RunWorld, node: NodeId, folder: &Path) -> impl Iterator<Ite
 pub(super) fn untested_data(
     plan: &Plan,
     record: &mut Record,
-    world: &mut dyn RunWorld,
+    world: &dyn RunWorld,
     folder: &Path,
 ) -> Option<UntestedFault> {
     let kind = FaultKind::PowerOff;
-    let faults = record.faults.iter().filter(|fault| fault.kind == kind);
-    let nodes: BTreeSet<NodeId> = faults.flat_map(|fault| fault.nodes.iter().copied()).collect();
-    let mut signs = Vec::new();
-    let mut stateless = Vec::new();
-    for &node in &nodes {
-        match world.data_outside_disk(node) {
-            Some(DataOutside::Elsewhere(sign)) => signs.push(sign),
-            Some(DataOutside::NoFiles) => stateless.push(node),
-            None => {}
+    let faults = || record.faults.iter().filter(|fault| fault.kind == kind);
+    let nodes: BTreeSet<NodeId> = faults().flat_map(|fault| fault.nodes.iter().copied()).collect();
+    let shared =
+        |node: &NodeId| Some(format!("{node} shares {} with other nodes", world.shared_volume(*node)?));
+    let mut signs: Vec<String> = nodes.iter().filter_map(shared).collect();
+    if faults().any(|fault| fault.lacked_data) {
+        if must_keep_writes(plan) {
+            signs.push(NO_CHANGE.to_owned());
+            if !plan.may_lose_writes() {
+                let file = |node| paths(world, node, folder).find(|path| path.is_file());
+                let file =
+                    world.nodes().iter().copied().find_map(file).map(|path| path.display().to_string());
+                record.incidents.push((record.totals.duration, Incident::DataOutside { file }));
+            }
+        } else {
+            record.notes.push(Note::new(
+                NoteKind::Stateless,
+                format!("{NO_CHANGE}, so a power failure was only a kill"),
+            ));
         }
-    }
-    let has_no_files = !stateless.is_empty()
-        && (world.nodes().to_vec().into_iter())
-            .all(|node| world.data_outside_disk(node) == Some(DataOutside::NoFiles));
-    // A program without any file may keep no data. But one that writes a file elsewhere was not tested.
-    if has_no_files && record.writes.executed > 0 && !plan.may_lose_writes() {
-        let incident = nodes.iter().find_map(|&node| {
-            let file = paths(world, node, folder).find(|path| path.is_file())?;
-            Some(Incident::DataOutside { node, file: file.display().to_string() })
-        });
-        record.incidents.extend(incident.map(|incident| (record.totals.duration, incident)));
-    }
-    // In a system of several services, it is normal that some write no files and keep their data in another
-    // service.
-    if plan.system.names().is_empty() || has_no_files {
-        signs.extend(stateless.iter().map(|node| format!("{node} wrote to no file in {{dir}}")));
-    } else if !stateless.is_empty() {
-        let names: Vec<String> = stateless.iter().map(NodeId::to_string).collect();
-        let text = format!(
-            "{} wrote to no file in {{dir}}, so a power failure lost nothing there",
-            names.join(", ")
-        );
-        record.notes.push(Note::new(NoteKind::Stateless, text));
     }
     let reason =
         format!("data outside a node's disk is never lost, so it was not tested: {}", signs.join("; "));
     (!signs.is_empty()).then_some(UntestedFault { partial: true, ..UntestedFault::new(kind, reason) })
+}
+
+/// Whether a system that forgets its writes in a restart would fail the workload.
+fn must_keep_writes(plan: &Plan) -> bool {
+    let may_forget = match plan.workload.as_str() {
+        "cache" => true,
+        "mutex" | "fenced-mutex" => plan.system.declared.locks_end_with_node,
+        _ => plan.is_unchecked(),
+    };
+    plan.system.durable && !may_forget
 }

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
 use std::sync::mpsc::Receiver;
 
-use rashomon_core::{DataOutside, NodeId, Time, World, WorldError};
+use rashomon_core::{NodeId, Time, World, WorldError};
 use rashomon_nemesis::FaultCommand;
 use rashomon_results::{Network, NodeReport};
 use rashomon_sim::SimWorld;
@@ -48,8 +48,8 @@ pub trait RunWorld: World {
         Ok(())
     }
 
-    /// Evidence that this node stores data outside of its test disk, where a power failure cannot affect it.
-    fn data_outside_disk(&mut self, _node: NodeId) -> Option<DataOutside> {
+    /// The path of a volume that a container shares with other nodes. No power failure affects it.
+    fn shared_volume(&self, _node: NodeId) -> Option<String> {
         None
     }
 

@@ -9,7 +9,7 @@ mod ext4;
 mod kind;
 mod server;
 pub mod snapshot;
-mod survey;
+mod changes;
 
 use std::io;
 use std::path::{Path, PathBuf};
@@ -33,9 +33,9 @@ use rustix::mount::{
 use crate::sync::sync;
 use ext4::Ext4;
 
+pub use changes::FileTime;
 pub use kind::{acquire_disk, best_disk, check_disk, check_fuse};
 pub use server::serve;
-pub use survey::Survey;
 
 /// The environment variable that passes the run's secrets to the FUSE server, so that the server can redact
 /// them.
@@ -181,9 +181,9 @@ impl Disk {
         sync(&self.folder, self.control().is_some())
     }
 
-    /// Surveys the files on the disk.
-    pub fn survey(&self) -> io::Result<Survey> {
-        survey::of(&self.folder)
+    /// Whether a file or a folder on the disk has changed at this time or later.
+    pub fn has_changed(&self, since: FileTime) -> bool {
+        changes::any_since(&self.folder, since)
     }
 }
 

@@ -68,7 +68,7 @@ pub enum NoteKind {
     IdleFault,
     /// Some nodes served no read before the first fault, so they are not required to serve final reads.
     NodesDoNotServe,
-    /// Some services wrote no file, so a power failure had nothing to lose there.
+    /// The system need not keep its writes and changed no disk, so a power failure had nothing to lose.
     Stateless,
     /// A service has not noticed that some of its outgoing connections no longer carry data.
     SilentConnections,

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::path::PathBuf;
 
-use rashomon_core::{DataOutside, NodeId, WorldError};
+use rashomon_core::{NodeId, WorldError};
 use rashomon_live::LiveWorld;
 use rashomon_results::{Network, NodeReport, Note, NoteKind};
 use rashomon_verdict::Record;
@@ -24,10 +24,8 @@ impl RunWorld for LiveWorld {
         LiveWorld::check(self)
     }
 
-    fn data_outside_disk(&mut self, node: NodeId) -> Option<DataOutside> {
-        LiveWorld::data_outside_disk(self, node).unwrap_or_else(|error| {
-            Some(DataOutside::Elsewhere(format!("the files of {node} could not be listed: {error}")))
-        })
+    fn shared_volume(&self, node: NodeId) -> Option<String> {
+        LiveWorld::shared_volume(self, node)
     }
 
     fn written_paths(&self, node: NodeId) -> BTreeSet<PathBuf> {

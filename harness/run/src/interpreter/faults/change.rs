@@ -174,6 +174,7 @@ impl Faults {
             fault.until = now;
             fault.held = std::mem::take(&mut impact.held);
             fault.has_failed_heal = impact.counts.get(Counter::FailedHeals) > 0;
+            fault.lacked_data = impact.counts.get(Counter::WithoutData) > 0;
             fault.took_effect = impact.took_effect || disruption.kind() == FaultKind::Membership;
         }
         if !disruption.kind().is_instant() {
