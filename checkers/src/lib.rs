@@ -58,6 +58,7 @@ pub mod stats;
 
 mod check;
 pub mod registry;
+mod nil;
 mod stream;
 
 use rashomon_histories::{archive, named_enum, scan};
@@ -68,6 +69,7 @@ pub use check::{CheckError, Question, assumptions, check, checker_for, suggest_i
 pub use checker::{Checker, ReadBatches, StreamingChecker};
 pub use key_by_key::{KeyByKey, fault_span};
 pub use model::{Model, check_model};
+pub use nil::doubt_about_nil;
 pub use operations::{Call, Operation, Operations};
 pub use rashomon_core::history::Pair;
 pub use rashomon_core::{Anomaly, History, Kind, Op, Process, Validity, Value, Verdict};

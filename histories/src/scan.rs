@@ -72,6 +72,17 @@ pub struct Event<'t> {
     strings: [Option<&'t str>; 3],
     /// Whether it has a value.
     pub has_value: bool,
+    /// The types of the keys in its value.
+    pub keys: KeyTypes,
+}
+
+/// The types of the keys that [`Scanner::key`] has parsed.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct KeyTypes {
+    /// Whether one was a string.
+    pub has_string: bool,
+    /// Whether one was a keyword.
+    pub has_keyword: bool,
 }
 
 /// Parses an event; `None` if anything is unusual. `parse_value` parses the value, and gets the header as it
@@ -97,9 +108,10 @@ pub fn event<'t>(
         }
         let text = &mut strings[[&b"key"[..], b"error", b"node"].iter().position(|one| *one == name)?];
         text.is_none().then_some(())?;
-        *text = Some(scanner.word()?);
+        // An op does not show whether its key was a keyword, which could merge with a string.
+        *text = Some(if name == b"key" { scanner.quoted()? } else { scanner.word()? });
     }
-    scanner.is_at_end().then_some(Event { header, strings, has_value })
+    scanner.is_at_end().then_some(Event { header, strings, has_value, keys: scanner.keys })
 }
 
 /// The index, time, type, process and name of an event, which most tools write before its other fields. Each
@@ -174,12 +186,13 @@ pub struct Scanner<'t> {
     text: &'t [u8],
     at: usize,
     notation: Notation,
+    keys: KeyTypes,
 }
 
 impl<'t> Scanner<'t> {
     /// Creates a scanner at the start of `text`.
     pub fn new(text: &'t [u8], notation: Notation) -> Scanner<'t> {
-        Scanner { text, at: 0, notation }
+        Scanner { text, at: 0, notation, keys: KeyTypes::default() }
     }
 
     /// Whether only spaces are left.
@@ -308,6 +321,15 @@ impl<'t> Scanner<'t> {
     #[inline]
     pub fn word(&mut self) -> Option<&'t str> {
         std::str::from_utf8(self.bytes()?).ok()
+    }
+
+    /// Like [`Scanner::word`], for the key of a micro-op.
+    #[inline]
+    pub fn key(&mut self) -> Option<&'t str> {
+        let is_keyword = self.peek()? == b':';
+        self.keys.has_keyword |= is_keyword;
+        self.keys.has_string |= !is_keyword;
+        self.word()
     }
 
     fn bytes(&mut self) -> Option<&'t [u8]> {

@@ -6,7 +6,7 @@
 
 use rashomon_core::{HistoryError, Kind, Op};
 
-use crate::scan::Notation;
+use crate::scan::{KeyTypes, Notation};
 
 /// Receives the events of a history in their order.
 pub trait EventSink {
@@ -43,6 +43,8 @@ pub struct ParsedEvent {
     pub time: Option<u64>,
     /// Its type.
     pub kind: Kind,
+    /// The types of the keys in its value.
+    pub keys: KeyTypes,
 }
 
 /// A sink for some of the events, which is cleared before it is filled again.

@@ -4,7 +4,7 @@ use rashomon_core::{Kind, Op, Process, Value};
 
 use super::micro_ops::{Argument, Interner, MicroOp, MicroOps, ObjectKind, Renumbering, Verb};
 use super::parser::Parser;
-use crate::scan::Notation;
+use crate::scan::{self, Notation};
 use crate::{EventBatch, EventSink, ParsedEvent};
 
 /// A consecutive range of client events, with the reads and writes (*micro-ops*) of their transactions.
@@ -142,10 +142,11 @@ impl EventSink for Batch {
         index: Option<u64>,
         notation: Notation,
     ) -> Option<ParsedEvent> {
-        let event = self.parser.parse_text(text, notation, index.is_none())?;
+        let scan::Event { header: event, keys, .. } =
+            self.parser.parse_text(text, notation, index.is_none())?;
         let kind = event.kind?;
         self.push(line, index.or(event.index)?, (kind, event.process?, event.f?), None);
-        Some(ParsedEvent { index: event.index, time: event.time, kind })
+        Some(ParsedEvent { index: event.index, time: event.time, kind, keys })
     }
 }
 

@@ -82,7 +82,7 @@ impl Parser {
         line: &'t [u8],
         notation: Notation,
         needs_index: bool,
-    ) -> Option<OpHeader<'t>> {
+    ) -> Option<Event<'t>> {
         let (list, elements) = (self.micro_ops.list.len(), self.micro_ops.elements.len());
         let event = scan::event(line, notation, |scanner, header| {
             self.parse_micro_ops(scanner, header.kind? != Kind::Ok)
@@ -96,7 +96,7 @@ impl Parser {
             self.micro_ops.list.truncate(list);
             self.micro_ops.elements.truncate(elements);
         }
-        event.map(|event| event.header)
+        event
     }
 
     fn parse_micro_ops(&mut self, scan: &mut Scanner<'_>, is_invocation: bool) -> Option<()> {
@@ -106,7 +106,7 @@ impl Parser {
             first = false;
             let verb = self.parse_verb(scan)?;
             let key = match scan.peek()? {
-                b'"' | b':' => self.interner.text_key(scan.word()?),
+                b'"' | b':' => self.interner.text_key(scan.key()?),
                 _ => self.interner.integer_key(scan.integer()?),
             };
             (!scan.close(b']', false)?).then_some(())?;
@@ -167,7 +167,7 @@ mod tests {
     fn parse(line: &str, notation: Notation) -> Option<(OpHeader<'_>, MicroOpBuffer)> {
         let mut parser = Parser::new(ObjectKind::List);
         let event = parser.parse_text(line.as_bytes(), notation, false)?;
-        Some((event, parser.micro_ops))
+        Some((event.header, parser.micro_ops))
     }
 
     const OK: &str = r#"{"index":3,"time":9,"type":"ok","process":2,"f":"txn","value":[["append",7,-1],["r","x",[1,2]],["r",3,null]]}"#;

@@ -72,6 +72,9 @@ impl<M: DataType> Checker for Linearizable<M> {
     }
 }
 
+/// The statistic with the [late reads without a result](KeyHistory::late_unrecorded).
+pub(crate) const LATE_UNRECORDED: &str = "late_unrecorded";
+
 /// Checks the keys of a history, whose operations can be read again from the archive. Does not depend on the
 /// type of the model, so it is compiled only once.
 pub(super) fn check(
@@ -94,6 +97,10 @@ pub(super) fn check(
         *reasons.entry(method).or_default().entry(reason).or_default() += 1;
     }
     let sum = |count: fn(&KeyHistory) -> usize| keys.iter().map(count).sum::<usize>();
+    let verdict = match sum(|key| key.unrecorded) {
+        0 => verdict,
+        _ => verdict.with_stat(LATE_UNRECORDED, sum(|key| key.late_unrecorded)),
+    };
     verdict
         .with_stat("model", keys[0].object.model_name())
         .with_stat("keys", keys.len())

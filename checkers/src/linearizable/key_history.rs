@@ -90,6 +90,8 @@ pub(crate) struct KeyHistory {
     pub(crate) unconstraining: usize,
     /// How many of the omitted operations succeeded without a recorded result.
     pub(crate) unrecorded: usize,
+    /// How many of those began after one of the other operations had succeeded.
+    pub(crate) late_unrecorded: usize,
 }
 
 impl KeyHistory {
@@ -259,8 +261,16 @@ impl KeyHistory {
         });
         let operations = operations.collect();
         let object = self.object.excerpt(ops, &states);
-        let KeyHistory { unconstraining, unrecorded, .. } = *self;
-        KeyHistory { key: self.key.clone(), operations, object, initial, unconstraining, unrecorded }
+        let KeyHistory { unconstraining, unrecorded, late_unrecorded, .. } = *self;
+        KeyHistory {
+            key: self.key.clone(),
+            operations,
+            object,
+            initial,
+            unconstraining,
+            unrecorded,
+            late_unrecorded,
+        }
     }
 }
 

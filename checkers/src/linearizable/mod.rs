@@ -42,6 +42,7 @@ mod explain;
 
 mod checker;
 
+pub(crate) use checker::LATE_UNRECORDED;
 pub use checker::Linearizable;
 pub(crate) use checker::says_nothing;
 pub use data_type::{CollectionOp, CounterOp, DataType, Effect, LockOp, ObjectType};

@@ -77,13 +77,15 @@ impl<M: DataType> Recording<M> {
         };
         let unobserved: FxHashSet<&M::Action> =
             self.model.unobserved(actions(true), actions(false)).into_iter().collect();
-        let mut unrecorded = 0;
+        let (mut unrecorded, mut late_unrecorded, mut first_return) = (0, 0, NEVER);
         for op in ops {
             let RecordedOp { call, ret, action, .. } = &self.operations[*op as usize];
             let Some(action) = action else {
                 unrecorded += usize::from(*ret != NEVER);
+                late_unrecorded += usize::from(*ret != NEVER && *call > first_return);
                 continue;
             };
+            first_return = first_return.min(*ret);
             let effect = match self.model.effect(action).map(|state| states.intern(&self.model, state)) {
                 Effect::Cas(from, to) if from == to => Effect::Read(from),
                 effect => effect,
@@ -97,7 +99,7 @@ impl<M: DataType> Recording<M> {
         let key = self.keys[self.operations[ops[0] as usize].key as usize].clone();
         let object =
             Box::new(ModelObject { recording: Arc::clone(self), ops: kept, states, ignored_from: None });
-        KeyHistory { key, operations, object, initial, unconstraining, unrecorded }
+        KeyHistory { key, operations, object, initial, unconstraining, unrecorded, late_unrecorded }
     }
 }
 

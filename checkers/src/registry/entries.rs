@@ -67,7 +67,7 @@ fn bank(setup: &Setup<'_>) -> Box<dyn Checker> {
 
 /// A checker of one session guarantee, or of all.
 const fn session(name: &'static str, build: fn(&Setup<'_>) -> Box<dyn Checker>) -> CheckerEntry {
-    CheckerEntry { can_begin_with: |_| true, ..CheckerEntry::new(name, build) }
+    CheckerEntry { can_begin_with: |_| true, has_nil_wildcards: true, ..CheckerEntry::new(name, build) }
 }
 
 fn only(guarantee: Guarantee, setup: &Setup<'_>) -> Box<dyn Checker> {
@@ -92,6 +92,7 @@ const UNSETTLED_COUNTER: &[&str] = &["wrong-sum", "divergent-reads"];
 pub(super) static CHECKERS: &[CheckerEntry] = &[
     CheckerEntry {
         can_begin_with: |_| true,
+        has_nil_wildcards: true,
         ..model("linearizable-register", &["register", "cas-register"], |setup| {
             setup.linearizable(setup.register())
         })
@@ -99,6 +100,7 @@ pub(super) static CHECKERS: &[CheckerEntry] = &[
     },
     CheckerEntry {
         can_begin_with: |_| true,
+        has_nil_wildcards: true,
         ..model("linearizable-multi-register", &["multi-register"], |setup| {
             let model = MultiRegister::default().with_nil_reading_anything(setup.nil_reads_anything);
             setup.linearizable(model.with_initial(setup.initial))

@@ -43,6 +43,8 @@ pub struct CheckerEntry {
     can_begin_with: fn(&Value) -> bool,
     /// Whether it can check by its search alone, without monitors.
     has_search: bool,
+    /// Whether it can take a read of null for one of any value.
+    pub(crate) has_nil_wildcards: bool,
     /// Whether it checks by an isolation level that the system promises.
     pub has_levels: bool,
     /// Whether it checks each key independently, so that a long history can be checked key by key.
@@ -113,6 +115,7 @@ impl CheckerEntry {
             noun: None,
             can_begin_with: |_| false,
             has_search: false,
+            has_nil_wildcards: false,
             has_levels: false,
             is_by_key: false,
             provisional: &[],

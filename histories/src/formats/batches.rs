@@ -182,6 +182,9 @@ impl<'s> BatchReader<'s> {
             self.next.last_index = self.next.last_index.max(last_index);
             self.counts.append(parser.counts);
             accepted += 1;
+            if self.counts.types.could_merge() {
+                return self.stop(accepted, LineError::NotAlone(self.next.lines));
+            }
             if let Err(error) = result {
                 return self.stop(accepted, error);
             }

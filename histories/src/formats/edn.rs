@@ -23,8 +23,10 @@ pub(super) enum Edn {
     Number(Number),
     /// Any other number, in its one spelling: a longer integer, a ratio, or a decimal fraction with its `M`.
     LongNumber(String),
-    /// A string, or a character.
+    /// A string.
     Text(String),
+    /// A character, such as `\a`.
+    Character(char),
     /// A string in which half of a surrogate pair was replaced, and that half. It can only be a message.
     DamagedText(String, u16),
     /// `:name`, without the colon.
@@ -52,8 +54,8 @@ pub(super) struct EdnError {
 }
 
 impl Edn {
-    /// The value in JSON. Keywords, symbols and long numbers become strings, and tags are dropped. A set
-    /// becomes a sorted list.
+    /// The value in JSON. Keywords, symbols, characters and long numbers become strings, and a set becomes a
+    /// sorted list. The tag of a string or a collection is dropped.
     pub(super) fn into_json(self) -> Value {
         match self {
             Edn::Nil => Value::Null,
@@ -64,6 +66,7 @@ impl Edn {
             | Edn::Keyword(text)
             | Edn::Symbol(text)
             | Edn::LongNumber(text) => Value::String(text),
+            Edn::Character(character) => Value::String(character.into()),
             Edn::Sequence(list) => list.into_iter().map(Edn::into_json).collect(),
             Edn::Set(elements) => {
                 let mut elements: Vec<Value> = elements.into_iter().map(Edn::into_json).collect();
@@ -80,8 +83,21 @@ impl Edn {
                 });
                 Value::Object(entries.collect::<Map<String, Value>>())
             }
-            Edn::Tagged(_, value) => value.into_json(),
+            Edn::Tagged(tag, value) => match value.into_json() {
+                plain @ (Value::Null | Value::Bool(_) | Value::Number(_)) => format!("#{tag} {plain}").into(),
+                other => other,
+            },
         }
+    }
+
+    /// The text of a keyword or a string.
+    pub(super) fn name(&self) -> Option<&str> {
+        if let Edn::Keyword(name) | Edn::Text(name) = self { Some(name) } else { None }
+    }
+
+    /// The value without its tags.
+    pub(super) fn untagged(&self) -> &Edn {
+        if let Edn::Tagged(_, value) = self { value.untagged() } else { self }
     }
 
     /// Adds the long numbers and the strings of the value to those of its file. Fails if it cannot be kept
@@ -97,7 +113,12 @@ impl Edn {
                 value.add_to(numbers)
             }),
             Edn::Tagged(_, value) => value.add_to(numbers),
-            Edn::Nil | Edn::Bool(_) | Edn::Number(_) | Edn::Keyword(_) | Edn::Symbol(_) => Ok(()),
+            Edn::Nil
+            | Edn::Bool(_)
+            | Edn::Number(_)
+            | Edn::Character(_)
+            | Edn::Keyword(_)
+            | Edn::Symbol(_) => Ok(()),
         }
     }
 }
@@ -306,7 +327,7 @@ impl<'a> EdnReader<'a> {
                 }
             }
         };
-        Ok(Edn::Text(character.to_string()))
+        Ok(Edn::Character(character))
     }
 
     /// Parses a value that begins with `#`: a set, a tagged value, or another form that Clojure prints.
@@ -316,8 +337,8 @@ impl<'a> EdnReader<'a> {
             Some('{') => self.sequence('}', depth).map(Edn::Set),
             // JSON has no `##NaN` and `##Inf`, and no variables.
             Some('#' | '\'') => Ok(Edn::Symbol(format!("#{}", self.word()))),
-            Some('"') => self.verbatim('"', '"'),
-            Some('<') => self.verbatim('<', '>'),
+            Some('"') => self.verbatim("regex", '"', '"'),
+            Some('<') => self.verbatim("object", '<', '>'),
             _ => {
                 let tag = self.word().to_owned();
                 if tag.is_empty() {
@@ -328,8 +349,8 @@ impl<'a> EdnReader<'a> {
         }
     }
 
-    /// A regular expression `#"..."`, or an object `#<...>` of old versions of Clojure, as its text.
-    fn verbatim(&mut self, opening: char, closing: char) -> Result<Edn, EdnError> {
+    /// A regular expression `#"..."`, or an object `#<...>` of old versions of Clojure, as its text with a tag.
+    fn verbatim(&mut self, tag: &str, opening: char, closing: char) -> Result<Edn, EdnError> {
         self.bump();
         let (start, mut depth) = (self.at, 1_usize);
         while depth > 0 {
@@ -340,7 +361,7 @@ impl<'a> EdnReader<'a> {
                 Some(next) => depth += usize::from(next == opening),
             }
         }
-        Ok(Edn::Text(self.text[start..self.at - 1].to_owned()))
+        Ok(Edn::Tagged(tag.to_owned(), Box::new(Edn::Text(self.text[start..self.at - 1].to_owned()))))
     }
 
     /// The longest run of characters that can stand in a bare word.
@@ -482,7 +503,7 @@ mod tests {
             ("[\\newline \\space \\tab \\return \\x \\u0041]", json!(["\n", " ", "\t", "\r", "x", "A"])),
             ("[1, [2 nil] (3) #{4}]", json!([1, [2, null], [3], [4]])),
             ("{:a 1, \"b\" [2] 3 4}", json!({"a": 1, "b": [2], "3": 4})),
-            ("#inst \"2020\"", json!("2020")),
+            ("[#inst \"2020\" #celsius 5]", json!(["2020", "#celsius 5"])),
             ("; note\n #_ [1 2] #_#_ 1 2 ^{:a 1} 5", json!(5)),
         ] {
             assert_eq!(read(text).map(Edn::into_json), Ok(expected), "{text}");

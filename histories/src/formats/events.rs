@@ -7,11 +7,12 @@ use memchr::memchr_iter;
 use rashomon_core::history::is_torn;
 use rashomon_core::json::LongNumbers;
 use rashomon_core::text::NotText;
-use rashomon_core::{ErrorTally, History, HistoryError, Kind, Op, Process, Time};
+use rashomon_core::{ErrorTally, History, HistoryError, Kind, Op, Process, Time, Value};
 
 use super::format::Format;
 use super::jepsen::{OpParser, OpReader};
 use super::jsonl;
+use super::merges::TypesSeen;
 use super::unknown_fields::FieldCounts;
 use crate::scan::{self, Notation};
 use crate::stream::EventSink;
@@ -105,6 +106,7 @@ impl LineParser {
         let index = (!is_ours).then_some(next_index);
         let (kind, time) = if let Some(event) = sink.push_text(number, text, index, notation) {
             self.check_index(event.index)?;
+            self.counts.types.add_micro_op_keys(event.keys);
             // A sink that parses the text itself ignores the `error` field, so parse that here for the
             // statistics.
             if matches!(event.kind, Kind::Fail | Kind::Info)
@@ -121,6 +123,7 @@ impl LineParser {
                     if !has_time {
                         self.op.time = Time(next_index);
                     }
+                    self.counts.types.add_plain(&self.op, notation);
                     (has_index.then_some(self.op.index), has_time)
                 }
                 _ => self.parse_unusual(text)?,
@@ -132,6 +135,7 @@ impl LineParser {
                 has_time.then_some(self.op.time),
             );
             self.counts.errors.add(&self.op);
+            self.counts.has_null_reads |= reads_null(&self.op);
             sink.push(number, &mut self.op);
             counted
         };
@@ -162,11 +166,13 @@ impl LineParser {
             if numbers.count() > 0 || unknown.is_some_and(|unknown| unknown.may_matter(&op)) {
                 return Err(LineError::NotAlone(line));
             }
+            self.counts.types.add_plain(&op, notation);
             self.op = op;
             return Ok((Some(self.op.index), true));
         }
         let alone = OpReader::of_line(text, line, notation);
-        let fields = alone.ok_or(LineError::NotAlone(line))?;
+        let (fields, types) = alone.ok_or(LineError::NotAlone(line))?;
+        self.counts.types.append(types);
         let entry = OpParser::new(notation).entry(fields, line, self.position.next_index as usize)?;
         if !entry.is_self_contained() {
             return Err(LineError::NotAlone(line));
@@ -196,6 +202,17 @@ impl LineParser {
     }
 }
 
+/// Whether this is a successful read of null, or a transaction with one.
+pub fn reads_null(op: &Op) -> bool {
+    let is_null_read =
+        |micro_op: &Value| (micro_op[0] == "r" || micro_op[0] == "read") && micro_op[2].is_null();
+    op.kind == Kind::Ok
+        && op
+            .value
+            .as_array()
+            .map_or(op.f == "read" && op.value.is_null(), |list| list.iter().any(is_null_read))
+}
+
 /// A line without the spaces and commas around its event.
 fn trim(line: &[u8]) -> &[u8] {
     let is_space = |byte: &u8| byte.is_ascii_whitespace() || *byte == b',';
@@ -221,6 +238,9 @@ pub struct EventCounts {
     pub lacks_times: bool,
     /// Whether an event has an earlier time than one before it.
     pub times_go_back: bool,
+    /// Whether a read of a register [has returned null](reads_null).
+    pub has_null_reads: bool,
+    pub(super) types: TypesSeen,
     /// The time of the first event.
     first: Option<Time>,
     /// The time of the last event.
@@ -255,6 +275,8 @@ impl EventCounts {
         self.errors.append(next.errors);
         self.has_times |= next.has_times;
         self.lacks_times |= next.lacks_times;
+        self.has_null_reads |= next.has_null_reads;
+        self.types.append(next.types);
         self.times_go_back |= next.times_go_back || next.first.is_some_and(|first| first < self.last);
         self.last = self.last.max(next.last);
         self.first_ok = self.first_ok.or(next.first_ok);

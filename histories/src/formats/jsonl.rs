@@ -12,6 +12,7 @@ use serde_json::value::RawValue;
 
 use super::format::Format;
 use super::jepsen::time_of;
+use super::merges::Merges;
 use super::recording::Recording;
 use super::source::read_text;
 use super::unknown_fields::{Candidates, CandidatesByIndex, FieldCounts, doubt};
@@ -55,7 +56,7 @@ pub(super) fn read(
     allowance: &Allowance,
 ) -> Result<Recording, HistoryError> {
     let (mut numbers, mut counts) = (LongNumbers::default(), FieldCounts::default());
-    let mut candidates = CandidatesByIndex::new();
+    let (mut candidates, mut merges) = (CandidatesByIndex::new(), Merges::default());
     let mut parse = |line: &[u8]| {
         let mut op = Op::blank();
         if scan::op(line, Notation::Json, &mut op) == Some((true, true)) {
@@ -65,6 +66,7 @@ pub(super) fn read(
             (op, unknown) = parse_event(line, &mut numbers, &mut counts)?;
             candidates.extend(unknown.map(|unknown| (op.index, unknown)));
         }
+        merges.add_json_value(&op.value)?;
         allowance.spend(event_bytes(&op)).map(|()| op)
     };
     let history = if header(start).is_none() || start.trim_start().lines().next().is_some_and(is_header) {

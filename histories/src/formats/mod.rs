@@ -13,6 +13,7 @@
 mod format;
 
 mod edn;
+mod merges;
 mod source;
 mod unknown_fields;
 mod verbs;
@@ -40,7 +41,7 @@ mod write;
 pub use archive::FileArchive;
 pub use batches::BatchReader;
 pub use cobra::{CobraLog, is_cobra};
-pub use events::EventCounts;
+pub use events::{EventCounts, reads_null};
 pub use format::Format;
 pub use jepsen::TestOptions;
 pub use jsonl::origin;

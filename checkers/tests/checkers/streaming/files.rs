@@ -94,6 +94,31 @@ fn if_one_op_has_a_process_all_ops_need_one() {
 }
 
 #[test]
+fn a_file_whose_keys_or_values_could_merge_is_read_as_a_whole() {
+    let is_streamed = |checker, ops: [&str; 2]| {
+        let op = |(process, op)| format!("{{:process {process} :type :invoke :f :{op}}}\n");
+        // The two are in different blocks of the file.
+        let text = [op((0, ops[0])), "\n".repeat(200_000), op((1, ops[1]))].concat();
+        let checker =
+            checker_for(Preview::new(Format::JepsenEdn, Some(checker)), &Question::default()).unwrap();
+        check_stream(&text.as_bytes(), Format::JepsenEdn, checker.as_ref(), &Budget::unlimited())
+            .unwrap()
+            .is_some()
+    };
+    for (checker, one, other) in [
+        ("linearizable-register", "write :value :a", "write :value \"a\""),
+        ("linearizable-register", "write :value #{1}", "write :value [1]"),
+        ("linearizable-register", "write :value 1 :key 1", "write :value 1 :key \"1\""),
+        ("linearizable-register", "write :value 1 :key :k", "write :value 1 :key \"k\""),
+        ("list-append", "txn :value [[:append :x 1]]", "txn :value [[:append \"x\" 2]]"),
+        ("kafka", "send :value [[:send 1 1]]", "send :value [[\"send\" \"1\" 2]]"),
+    ] {
+        let streamed = [[one, one], [other, other], [one, other]].map(|ops| is_streamed(checker, ops));
+        assert_eq!(streamed, [true, true, false], "{one}, {other}");
+    }
+}
+
+#[test]
 fn a_file_whose_indices_do_not_grow_is_read_as_a_whole() {
     let text = |indices: [Option<u64>; 4], f: &str, value: &str, more: &str| {
         let op = |(index, kind): (&Option<u64>, &str)| {

@@ -12,7 +12,7 @@ use indicatif::ProgressBar;
 use rashomon_checkers::formats::{self, CobraLog, Format, HistorySource, Preview, Reading, Start};
 use rashomon_checkers::{
     Budget, CheckError, Checker, KeyByKey, Question, StreamedVerdict, check_stream, checker_for,
-    suggest_initial,
+    doubt_about_nil, suggest_initial,
 };
 use rashomon_core::{Cause, HistoryError, Origin, Validity, text};
 use rashomon_verdict::check::is_by_key;
@@ -366,9 +366,13 @@ pub(crate) fn check_large(
     let Some(mut streamed) = streamed.filter(|streamed| !has_wrong_checker(streamed)) else {
         return Ok(None);
     };
-    streamed.verdict = suggest_initial(streamed.verdict, question, &streamed.excerpt, |question| {
+    let again = |question: &Question| {
         let checker = checker_for(preview, question).ok()?;
         Some(check(checker.as_ref()).ok()??.verdict)
-    });
+    };
+    let doubt =
+        doubt_about_nil(&streamed.verdict, question, format, || streamed.counts.has_null_reads, again);
+    streamed.verdict =
+        doubt.unwrap_or_else(|| suggest_initial(streamed.verdict, question, &streamed.excerpt, again));
     Ok(Some((streamed, reading)))
 }

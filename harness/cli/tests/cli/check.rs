@@ -29,6 +29,24 @@ fn without_indices(history: &str) -> String {
 }
 
 #[test]
+fn a_verdict_that_depends_on_the_meaning_of_nil_is_unknown() {
+    let event = |kind: &str, op: &str| format!("{{:process 0 :type :{kind} :f :{op}}}\n");
+    let read = |value: &str| event("invoke", "read") + &event("ok", &format!("read :value {value}"));
+    let write = event("invoke", "write :value 1") + &event("ok", "write :value 1");
+    // The second file is large enough to be checked while it is read.
+    for reads in [1, 120_000] {
+        let folder = tempfile::tempdir().unwrap();
+        let history = [write.clone(), read("1").repeat(reads), read("nil")].concat();
+        std::fs::write(folder.path().join("lost.edn"), history).unwrap();
+        run(&folder, "check lost.edn").exits(2).prints("--nil");
+        if reads == 1 {
+            run(&folder, "check lost.edn --nil wildcard").exits(0);
+            run(&folder, "check lost.edn --nil value").exits(1);
+        }
+    }
+}
+
+#[test]
 fn the_worst_of_several_files_decides_the_exit_code() {
     let folder = folder();
     let check = |arguments: &str| run(&folder, &format!("check {arguments}"));

@@ -12,7 +12,7 @@ mod values;
 mod read;
 
 use op::Entry;
-pub(super) use op::{OpParser, OpReader, time_of};
+pub(super) use op::{OpParser, OpReader, text_of, time_of};
 pub(super) use read::read;
 pub use text::TestOptions;
 pub(super) use text::detect_text;

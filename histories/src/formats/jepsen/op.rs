@@ -9,6 +9,7 @@ use serde_json::{Deserializer, json};
 
 use super::values::{TUPLE, extend_short_reads, is_transaction};
 use crate::formats::edn::{Edn, EdnError, EdnReader};
+use crate::formats::merges::{Merges, TypesSeen};
 use crate::formats::unknown_fields::{Candidates, FieldCounts};
 use crate::memory::{Allowance, event_bytes};
 use crate::scan::Notation;
@@ -27,6 +28,7 @@ pub(in crate::formats) struct OpReader<'t> {
     place: Place,
     /// The long numbers in the values so far.
     pub(super) numbers: LongNumbers,
+    merges: Merges,
 }
 
 /// Where the next op stands.
@@ -45,19 +47,25 @@ impl<'t> OpReader<'t> {
             notation,
             place: Place::Start,
             numbers: LongNumbers::default(),
+            merges: Merges::default(),
         }
     }
 
-    /// The op in a line of a file, if that is all that the line contains. Only the whole file shows whether
-    /// a long number can be kept, so an op with one is not returned.
-    pub(in crate::formats) fn of_line(text: &'t str, line: usize, notation: Notation) -> Option<OpFields> {
+    /// The op in a line of a file and its types, if that is all that the line contains. Only the whole file
+    /// shows whether a long number can be kept, so an op with one is not returned.
+    pub(in crate::formats) fn of_line(
+        text: &'t str,
+        line: usize,
+        notation: Notation,
+    ) -> Option<(OpFields, TypesSeen)> {
         let mut reader = OpReader {
             text: EdnReader::new(text, line),
             place: Place::TopLevel,
             ..OpReader::new(text, notation)
         };
         let (_, fields) = reader.next_op().ok()??;
-        (matches!(reader.next_op(), Ok(None)) && reader.numbers.count() == 0).then_some(fields)
+        (matches!(reader.next_op(), Ok(None)) && reader.numbers.count() == 0)
+            .then_some((fields, reader.merges.seen))
     }
 
     /// The next op, and the line on which it begins.
@@ -87,16 +95,22 @@ impl<'t> OpReader<'t> {
         let fields = match self.notation {
             Notation::Edn => match self.text.next_value().map_err(wrong)? {
                 // Newer versions of Jepsen write records, `#jepsen.history.Op{...}`.
-                Some((_, Edn::Tagged(_, value))) => edn_fields(*value, line, &mut self.numbers)?,
-                Some((_, value)) => edn_fields(value, line, &mut self.numbers)?,
+                Some((_, Edn::Tagged(_, value))) => self.edn_fields(*value, line)?,
+                Some((_, value)) => self.edn_fields(value, line)?,
                 None => return Ok(None),
             },
-            Notation::Json => match self.json_value(line)? {
-                Value::Object(map) => OpFields { map, is_tuple: false },
-                _ => return Err(HistoryError::at(line, "an op is an object")),
-            },
+            Notation::Json => self.json_fields(line)?,
         };
         Ok(Some((line, fields)))
+    }
+
+    fn json_fields(&mut self, line: usize) -> Result<OpFields, HistoryError> {
+        let wrong = |reason| HistoryError::at(line, reason);
+        let op = self.json_value(line)?;
+        self.merges.add_json_key(&op["key"]).map_err(wrong)?;
+        self.merges.add_json_value(&op["value"]).map_err(wrong)?;
+        let Value::Object(map) = op else { return Err(HistoryError::at(line, "an op is an object")) };
+        Ok(OpFields { map, is_tuple: false })
     }
 
     /// The next value of JSON, which begins on this line.
@@ -106,7 +120,9 @@ impl<'t> OpReader<'t> {
         if let Some(Ok(value)) = values.next()
             && json::is_exact(&value)
         {
-            self.numbers.add_strings(&value["value"]).map_err(|reason| HistoryError::at(line, reason))?;
+            for field in ["key", "value"] {
+                self.numbers.add_strings(&value[field]).map_err(|reason| HistoryError::at(line, reason))?;
+            }
             self.text.advance(values.byte_offset());
             return Ok(value);
         }
@@ -118,23 +134,26 @@ impl<'t> OpReader<'t> {
         self.text.advance(texts.byte_offset());
         self.numbers.parse(text).map_err(wrong)
     }
-}
 
-fn edn_fields(value: Edn, line: usize, numbers: &mut LongNumbers) -> Result<OpFields, HistoryError> {
-    let Edn::Map(entries) = value else { return Err(HistoryError::at(line, "an op is a map")) };
-    let mut map = Map::new();
-    let mut is_tuple = false;
-    for (key, value) in entries {
-        let Edn::Keyword(key) = key else { continue };
-        if key == "value" {
-            is_tuple |= matches!(&value, Edn::Tagged(tag, _) if tag == TUPLE);
-            value.add_to(numbers).map_err(|reason| HistoryError::at(line, reason))?;
-        } else if key == "key" {
-            value.add_to(&mut LongNumbers::default()).map_err(|reason| HistoryError::at(line, reason))?;
+    fn edn_fields(&mut self, value: Edn, line: usize) -> Result<OpFields, HistoryError> {
+        let wrong = |reason| HistoryError::at(line, reason);
+        let Edn::Map(entries) = value else { return Err(HistoryError::at(line, "an op is a map")) };
+        let field = |name: &str| {
+            let found = entries.iter().find(|(key, _)| matches!(key, Edn::Keyword(key) if key == name));
+            found.map(|(_, value)| value)
+        };
+        let (key, value) = (field("key").unwrap_or(&Edn::Nil), field("value").unwrap_or(&Edn::Nil));
+        value.add_to(&mut self.numbers).map_err(wrong)?;
+        key.add_to(&mut LongNumbers::default()).map_err(wrong)?;
+        self.merges.add_edn_op(field).map_err(wrong)?;
+        let is_tuple = matches!(value, Edn::Tagged(tag, _) if tag == TUPLE);
+        let mut map = Map::new();
+        for (key, value) in entries {
+            let Edn::Keyword(key) = key else { continue };
+            map.entry(key).or_insert_with(|| value.into_json());
         }
-        map.entry(key).or_insert_with(|| value.into_json());
+        Ok(OpFields { map, is_tuple })
     }
-    Ok(OpFields { map, is_tuple })
 }
 
 impl Notation {
@@ -290,7 +309,7 @@ pub(in crate::formats) fn time_of(time: &Value, prefix: &str) -> Result<u64, Str
 }
 
 /// A string without quotes, any other value as JSON.
-pub(super) fn text_of(value: &Value) -> String {
+pub(in crate::formats) fn text_of(value: &Value) -> String {
     match value {
         Value::String(text) => text.clone(),
         other => other.to_string(),

@@ -1,16 +1,18 @@
 //! Ops as lines of text, `process type f value error`: alone in `history.txt`, and among other lines in a
 //! log.
 
+use std::collections::BTreeMap;
 use std::io::BufRead;
 
 use rashomon_core::json::LongNumbers;
-use rashomon_core::{HistoryError, Kind, Map, Value};
+use rashomon_core::{HistoryError, Kind, Value};
 
 use super::op::{OpFields, text_of};
 use super::{Entry, OpParser, TUPLE};
 use crate::formats::Format;
 use crate::formats::edn::{Edn, EdnReader};
 use crate::formats::format::counted;
+use crate::formats::merges::Merges;
 use crate::formats::source::read_lines;
 use crate::memory::Allowance;
 use crate::scan::Notation;
@@ -83,7 +85,7 @@ pub(super) fn read(
     notes: &mut Vec<String>,
     allowance: &Allowance,
 ) -> Result<(Vec<Entry>, LongNumbers), HistoryError> {
-    let mut numbers = LongNumbers::default();
+    let (mut numbers, mut merges) = (LongNumbers::default(), Merges::default());
     let (mut entries, mut skipped, mut is_final) = (Vec::<Entry>::new(), 0, false);
     let (mut text, mut number, mut has_more) = (Vec::new(), 0, true);
     while has_more {
@@ -97,7 +99,7 @@ pub(super) fn read(
             logged_op(line)
         };
         if let Some(op) = op {
-            let entry = entry(op, format, number, entries.len(), &mut numbers)?;
+            let entry = entry(op, format, number, entries.len(), &mut numbers, &mut merges)?;
             entries.push(Entry { is_final, ..entry }.within(allowance)?);
         } else if !line.is_empty() {
             // An error is printed as it is, with its line breaks.
@@ -124,23 +126,28 @@ fn entry(
     line: usize,
     position: usize,
     numbers: &mut LongNumbers,
+    merges: &mut Merges,
 ) -> Result<Entry, HistoryError> {
     let mut reader = EdnReader::new(text, line);
-    let (mut map, mut is_keyword, mut is_tuple) = (Map::new(), false, false);
+    let (mut map, mut is_keyword, mut is_tuple) = (BTreeMap::<&str, Edn>::new(), false, false);
     for name in ["process", "type", "f", "value"] {
         let rest = reader.rest();
         let value = match reader.next_value() {
             Ok(Some((_, value))) => value,
             Ok(None) => return Err(HistoryError::at(line, format!("the op has no {name}"))),
             // A nemesis may return any object, and no checker reads it.
-            Err(_) if name == "value" && map["process"] == "nemesis" => Edn::Text(rest.trim().to_owned()),
+            Err(_) if name == "value" && map["process"].name() == Some("nemesis") => {
+                Edn::Text(rest.trim().to_owned())
+            }
             Err(error) => return Err(HistoryError::at(line, error.reason)),
         };
         value.add_to(numbers).map_err(|reason| HistoryError::at(line, reason))?;
         is_keyword = matches!(value, Edn::Keyword(_));
         is_tuple = matches!(&value, Edn::Tagged(tag, _) if tag == TUPLE);
-        map.insert(name.to_owned(), value.into_json());
+        map.insert(name, value);
     }
+    merges.add_edn_op(|name| map.get(name)).map_err(|reason| HistoryError::at(line, reason))?;
+    let map = map.into_iter().map(|(name, value)| (name.to_owned(), value.into_json())).collect();
     let mut entry = OpParser::new(Notation::Edn).entry(OpFields { map, is_tuple }, line, position)?;
     let (op, error) = (&mut entry.op, reader.rest().trim().trim_start_matches(':'));
     if !error.is_empty() {

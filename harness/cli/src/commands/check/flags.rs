@@ -73,7 +73,8 @@ pub(crate) struct CheckArguments {
     #[arg(long, value_name = "VALUE")]
     pub(crate) initial: Option<String>,
     /// What it means that a read of a register answered null: the `value` null, or a `wildcard` for a value
-    /// that was not recorded [default: `wildcard` in Jepsen's formats, `value` in all others].
+    /// that was not recorded [default: in Jepsen's formats both are tried, and different verdicts are
+    /// `unknown`; `value` in all others].
     #[arg(long, value_name = "MEANING")]
     pub(crate) nil: Option<Nil>,
     /// Whether events are ordered by their lines or by their times, if the two disagree [default: both are

@@ -11,10 +11,11 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
 use indicatif::ProgressBar;
-use rashomon_checkers::formats::{EventCounts, Format, Reading, Recording};
+use rashomon_checkers::formats::{EventCounts, Format, Reading, Recording, reads_null};
 use rashomon_checkers::isolation::Level;
 use rashomon_checkers::{
-    Budget, Question, StreamedVerdict, assumptions, excerpt, isolation, out_of_memory, suggest_initial,
+    Budget, Question, StreamedVerdict, assumptions, doubt_about_nil, excerpt, isolation, out_of_memory,
+    suggest_initial,
 };
 use rashomon_core::shell::quoted;
 use rashomon_core::{Cause, History, Origin, Time, Validity, Verdict};
@@ -362,7 +363,7 @@ fn checked_recording(
 }
 
 /// Checks the history in the chosen event order. By default, line order and time order must give the same
-/// verdict.
+/// verdict, and so must both meanings of `nil`.
 fn check_in_order(
     recording: &mut Recording,
     arguments: &CheckArguments,
@@ -393,7 +394,15 @@ fn check_in_order(
     {
         recording.history = sorted;
     }
+    let doubt = |recording: &Recording, verdict: &Verdict| {
+        let has_null_reads = || recording.history.ops().iter().any(reads_null);
+        let again = |question: &Question| rashomon_checkers::check(recording, question, budget).ok();
+        doubt_about_nil(verdict, question, recording.format, has_null_reads, again)
+    };
     let verdict = check(recording)?;
+    if let Some(doubt) = doubt(recording, &verdict) {
+        return Ok(doubt);
+    }
     if order.is_none()
         && verdict.valid != Validity::Unknown
         && let Ok(Some(history)) = recording.in_time_order()
@@ -406,7 +415,8 @@ fn check_in_order(
             doubt: None,
             ..*recording
         };
-        let (by_lines, by_times) = (verdict.valid, check(&sorted)?.valid);
+        let sorted_verdict = check(&sorted)?;
+        let (by_lines, by_times) = (verdict.valid, sorted_verdict.valid);
         let both = format!(
             "the history is {by_lines} in the order of its lines, and {by_times} in that of its times"
         );
@@ -415,6 +425,12 @@ fn check_in_order(
                 verdict.checker,
                 format!("{both}; choose with `--order lines` or `--order times`"),
             ));
+        }
+        if by_times == Validity::Valid
+            && let Some(doubt) = doubt(&sorted, &sorted_verdict)
+        {
+            let reason = format!("in the order of its times, {}", doubt.summary);
+            return Ok(Verdict::unknown(doubt.checker, reason));
         }
         recording.notes.push(both);
     }
