@@ -1,6 +1,7 @@
 //! Selects a checker by name and runs it on a recording.
 
 use std::collections::BTreeSet;
+use std::time::Duration;
 
 use rashomon_core::{Cause, History, Kind, Op, Validity, Value, Verdict};
 use thiserror::Error;
@@ -24,6 +25,8 @@ pub struct Question {
     /// The isolation level that the database promised. Default: strict serializability, or strong session
     /// serializability if the recording has no real time.
     pub isolation: Option<Level>,
+    /// The time after which a lock may end. Default: never.
+    pub lease: Option<Duration>,
     /// Whether a read that returned null may have read any value. The default depends on the format.
     pub nil_reads_anything: Option<bool>,
     /// Whether to check linearizability only with the general search, without the faster algorithms for
@@ -175,7 +178,7 @@ fn checker(
     let entry = find(name).ok_or_else(|| CheckError::UnknownChecker(name.to_owned()))?;
     let initial = question.initial.as_ref().unwrap_or(&Value::Null);
     let nil_reads_anything = question.nil_reads_anything.unwrap_or(setup.format.nil_reads_anything());
-    let Question { isolation, by_search, .. } = *question;
-    let setup = Setup { initial, isolation, by_search, nil_reads_anything, ..setup };
+    let Question { isolation, lease, by_search, .. } = *question;
+    let setup = Setup { initial, isolation, lease, by_search, nil_reads_anything, ..setup };
     entry.checker_for(&setup)
 }

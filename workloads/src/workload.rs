@@ -621,8 +621,13 @@ mod tests {
             let (name, summary, allowed) = (one.option.name(), one.option.summary(), one.option.allowed());
             writeln!(text, "| `{name}` | {summary} | {allowed} | {} |", one.describe()).unwrap();
         }
-        assert_eq!(Transactions::APPEND.options.len() + 1, MixOption::ALL.len(), "only `deletes` is missing");
-        text += "\nEvery workload has `arrivals`. Only transactions have the last three options.\n\n\
+        assert_eq!(
+            Transactions::APPEND.options.len() + 2,
+            MixOption::ALL.len(),
+            "`deletes` and `lease` are missing"
+        );
+        text += "\nEvery workload has `arrivals`. Only transactions have the last three options. Registers also have \
+                 [`deletes`](#deletes), and mutexes [`lease`](#mutex).\n\n\
                  | workloads | `reads` | `keys` | `key-lifetime` |\n|---|---|---|---|\n";
         let mut rows: Vec<(Vec<String>, String)> = Vec::new();
         for info in all().iter().filter(|info| info.options.len() > 1) {

@@ -13,7 +13,7 @@ use crate::consistency::Data;
 use crate::coordination::atomic_commitment::AtomicCommitment;
 use crate::coordination::consensus::Consensus;
 use crate::coordination::critical_sections::CriticalSections;
-use crate::coordination::ephemeral_mutex::EphemeralMutex;
+use crate::coordination::ephemeral_mutex::Expiring;
 use crate::coordination::free_locks::FreeLocks;
 use crate::coordination::lookups::LookupAgreement;
 use crate::coordination::unique_ids::UniqueIds;
@@ -43,9 +43,18 @@ use crate::process_crash::ProcessCrash;
 use crate::stats::{Availability, Stats};
 
 /// Only the process that holds a mutex may release it, unless the history comes from Jepsen.
-fn mutex(mutex: Mutex, setup: &Setup<'_>) -> Box<dyn Checker> {
+fn mutex(has_tokens: bool, setup: &Setup<'_>) -> Box<dyn Checker> {
+    if setup.lease.is_some() {
+        return Box::new(Expiring { ends_with_node: false, ..ephemeral(has_tokens, setup) });
+    }
+    let mutex = if has_tokens { Mutex::fenced() } else { Mutex::plain() };
     let any_may_release = setup.format.any_may_release();
     setup.linearizable(if any_may_release { mutex.without_owner() } else { mutex })
+}
+
+/// A mutex whose locks end with their node.
+fn ephemeral(has_tokens: bool, setup: &Setup<'_>) -> Expiring {
+    Expiring { name: setup.name, has_tokens, ends_with_node: true, lease: setup.lease }
 }
 
 /// Configures the promised level, and ignores real time if the format does not record it.
@@ -129,13 +138,13 @@ pub(super) static CHECKERS: &[CheckerEntry] = &[
     model("linearizable-element-set", &["element-set"], |setup| setup.linearizable(ElementSet::default()))
         .of("set"),
     model("linearizable-list", &[], |setup| setup.linearizable(GrowOnlyList::default())).of("list"),
-    model("linearizable-mutex", &["mutex"], |setup| mutex(Mutex::plain(), setup)).of("lock"),
-    model("linearizable-fenced-mutex", &["lock"], |setup| mutex(Mutex::fenced(), setup)).of("lock"),
+    model("linearizable-mutex", &["mutex"], |setup| mutex(false, setup)).of("lock"),
+    model("linearizable-fenced-mutex", &["lock"], |setup| mutex(true, setup)).of("lock"),
     model("linearizable-bank", &[], |setup| setup.linearizable(Bank::new(BANK))).of("bank"),
     CheckerEntry::new("process-crash-register", |_| Box::new(ProcessCrash::Single)).on(Data::Registers),
     CheckerEntry::new("process-crash-replicas", |_| Box::new(ProcessCrash::Replicated)).on(Data::Registers),
-    CheckerEntry::new("ephemeral-mutex", |_| Box::new(EphemeralMutex::Plain)).of("lock"),
-    CheckerEntry::new("ephemeral-fenced-mutex", |_| Box::new(EphemeralMutex::Fenced)).of("lock"),
+    CheckerEntry::new("ephemeral-mutex", |setup| Box::new(ephemeral(false, setup))).of("lock"),
+    CheckerEntry::new("ephemeral-fenced-mutex", |setup| Box::new(ephemeral(true, setup))).of("lock"),
     // Sets, queues and counters.
     CheckerEntry {
         aliases: &["set-full"],

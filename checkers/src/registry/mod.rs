@@ -5,6 +5,7 @@ mod entries;
 
 use std::fmt;
 use std::sync::OnceLock;
+use std::time::Duration;
 
 use rashomon_core::{Value, Verdict};
 
@@ -71,6 +72,8 @@ pub(crate) struct Setup<'a> {
     pub(crate) initial: &'a Value,
     /// The isolation level to check. Default: the strongest level that the history can show.
     pub(crate) isolation: Option<Level>,
+    /// The time after which a lock may end.
+    pub(crate) lease: Option<Duration>,
     /// Whether linearizability is checked by the search alone, without monitors.
     pub(crate) by_search: bool,
     /// The format of the history, which says how to read it.
@@ -88,6 +91,7 @@ impl Setup<'_> {
         name: "",
         initial: &Value::Null,
         isolation: None,
+        lease: None,
         by_search: false,
         format: Format::Jsonl,
         nil_reads_anything: false,
@@ -158,7 +162,12 @@ impl CheckerEntry {
 
     /// The checker for histories that our own workloads record. `isolation` defaults to the strongest level.
     pub fn checker(&self, isolation: Option<Level>) -> Box<dyn Checker> {
-        (self.build)(&Setup { name: self.name, isolation, ..Setup::RUN })
+        self.checker_with_lease(isolation, None)
+    }
+
+    /// Like [`Self::checker`], for a system whose locks may end after `lease`.
+    pub fn checker_with_lease(&self, isolation: Option<Level>, lease: Option<Duration>) -> Box<dyn Checker> {
+        (self.build)(&Setup { name: self.name, isolation, lease, ..Setup::RUN })
     }
 
     /// Whether its objects can begin with this value.

@@ -1,10 +1,22 @@
-//! Locks that end with their node: hand-written histories, and an oracle that tries every order.
+//! Locks that end with their node or their lease: hand-written histories, and an oracle that tries every order.
+
+use std::time::Duration;
 
 use proptest::prelude::*;
-use rashomon_checkers::coordination::ephemeral_mutex::EphemeralMutex;
+use rashomon_checkers::coordination::ephemeral_mutex::Expiring;
+use rashomon_checkers::registry::find;
 use rashomon_checkers::{Budget, Checker, History, Kind, Op, Pair, Process, Validity, Value};
 
 use crate::histories::cases;
+
+const PLAIN: Expiring = Expiring { name: "plain", has_tokens: false, ends_with_node: true, lease: None };
+const FENCED: Expiring = Expiring { has_tokens: true, ..PLAIN };
+
+/// A history with one event in each second.
+fn timed(ops: impl IntoIterator<Item = Op>) -> History {
+    let at = |(op, second)| Op { time: Duration::from_secs(second).into(), ..op };
+    History::new(ops.into_iter().zip(0..).map(at).collect()).unwrap()
+}
 
 fn fault(f: &str, targets: &str) -> Op {
     Op::new(Process::Nemesis, Kind::Info, f, targets.into())
@@ -17,7 +29,7 @@ fn event(client: u64, kind: Kind, f: &str, value: Value) -> Op {
 
 /// Returns the name of the anomaly, or else the validity. A step is `FAULT TARGETS`, a whole operation
 /// `CLIENT F [TOKEN]`, or an event `CLIENT invoke|ok F`.
-fn check(checker: EphemeralMutex, steps: &str) -> String {
+fn check(checker: &dyn Checker, steps: &str) -> String {
     let events = steps.split("; ").flat_map(|step| {
         let (first, rest) = step.split_once(' ').unwrap();
         let Ok(client) = first.parse() else { return vec![fault(first, rest); 2] };
@@ -30,7 +42,7 @@ fn check(checker: EphemeralMutex, steps: &str) -> String {
             ],
         }
     });
-    let verdict = checker.check(&History::new(events.collect()).unwrap(), &Budget::unlimited());
+    let verdict = checker.check(&timed(events), &Budget::unlimited());
     verdict.anomalies.first().map_or_else(|| verdict.valid.to_string(), |anomaly| anomaly.name.clone())
 }
 
@@ -39,7 +51,7 @@ fn a_node_may_die_at_any_moment_of_the_injection() {
     let acquire = |client| [Kind::Invoke, Kind::Ok].map(|kind| event(client, kind, "acquire", Value::Null));
     let kill = [fault("start-kill", "n1")];
     let history = History::new([&kill[..], &acquire(1), &acquire(2), &kill].concat()).unwrap();
-    assert_eq!(EphemeralMutex::Plain.check(&history, &Budget::unlimited()).valid, Validity::Valid);
+    assert_eq!(PLAIN.check(&history, &Budget::unlimited()).valid, Validity::Valid);
 }
 
 #[test]
@@ -54,7 +66,7 @@ fn a_lock_may_end_with_its_node() {
         "start-rolling-restart n1 n3; 1 acquire; 2 acquire",
         "1 acquire; start-reboot n1; 2 acquire",
     ] {
-        assert_eq!(check(EphemeralMutex::Plain, steps), "valid", "{steps}");
+        assert_eq!(check(&PLAIN, steps), "valid", "{steps}");
     }
 }
 
@@ -71,19 +83,48 @@ fn a_fault_explains_no_other_second_holder() {
         "1 acquire; start-kill n1; 2 acquire; 3 acquire",
         "1 acquire; start-restart n1; 2 acquire; 1 release; 3 acquire",
     ] {
-        assert_eq!(check(EphemeralMutex::Plain, steps), "two-holders", "{steps}");
+        assert_eq!(check(&PLAIN, steps), "two-holders", "{steps}");
     }
 }
 
 #[test]
 fn tokens_increase_after_a_crash() {
-    assert_eq!(check(EphemeralMutex::Fenced, "1 acquire 0; start-kill n1; 2 acquire 1"), "valid");
-    assert_eq!(check(EphemeralMutex::Fenced, "1 acquire 1; start-kill n1; 2 acquire 1"), "nonlinearizable");
+    assert_eq!(check(&FENCED, "1 acquire 0; start-kill n1; 2 acquire 1"), "valid");
+    assert_eq!(check(&FENCED, "1 acquire 1; start-kill n1; 2 acquire 1"), "nonlinearizable");
+}
+
+#[test]
+fn a_lease_counts_from_the_invocation_of_its_acquire() {
+    for (name, seconds, steps, expected) in [
+        ("linearizable-mutex", 3, "1 acquire; 2 acquire", "valid"),
+        ("linearizable-mutex", 4, "1 acquire; 2 acquire", "two-holders"),
+        (
+            "linearizable-mutex",
+            5,
+            "1 acquire; 3 invoke acquire; 2 invoke acquire; 1 release; 2 ok acquire",
+            "valid",
+        ),
+        ("linearizable-mutex", 9, "1 acquire; start-kill n1; 2 acquire", "two-holders"),
+        ("ephemeral-mutex", 9, "1 acquire; start-kill n1; 2 acquire", "valid"),
+        ("ephemeral-mutex", 3, "1 acquire; 2 acquire", "valid"),
+        // The late release of the first holder does not end the second lease.
+        (
+            "linearizable-mutex",
+            7,
+            "1 acquire; start-pause n1; stop-pause n1; 2 acquire; 1 release; 3 acquire",
+            "two-holders",
+        ),
+        ("linearizable-fenced-mutex", 3, "1 acquire 1; 2 acquire 2", "valid"),
+        ("linearizable-fenced-mutex", 3, "1 acquire 1; 2 acquire 1", "nonlinearizable"),
+    ] {
+        let checker = find(name).unwrap().checker_with_lease(None, Some(Duration::from_secs(seconds)));
+        assert_eq!(check(checker.as_ref(), steps), expected, "{name}, {seconds} s: {steps}");
+    }
 }
 
 #[test]
 fn a_kill_without_targets_is_unknown() {
-    assert_eq!(check(EphemeralMutex::Plain, "1 acquire; start-kill primaries; 2 acquire"), "unknown");
+    assert_eq!(check(&PLAIN, "1 acquire; start-kill primaries; 2 acquire"), "unknown");
 }
 
 /// A history of three clients that acquire and release in turn. Each choice is the next event of a client,
@@ -108,19 +149,21 @@ fn random_history(choices: &[(usize, u8)]) -> History {
         ops.push(Op { node: Some(node), ..event(process, kind, f, Value::Null) });
         clients[client] = next;
     }
-    History::new(ops).unwrap()
+    timed(ops)
 }
 
 /// Whether some order explains the operations. `holder` is the acquire that holds the lock. A restart is an
-/// operation too, which frees the lock if its node has granted it.
+/// operation too, which frees the lock if its node has granted it. So is the end of a lease, whose value is
+/// the index of its acquire.
 fn has_order(holder: Option<&Op>, left: &[Pair<'_>]) -> bool {
     let ends = left.iter().filter_map(|pair| pair.completion.filter(|op| op.kind == Kind::Ok));
     let Some(first_end) = ends.map(|op| op.index).min() else { return true };
-    left.iter().enumerate().filter(|(_, pair)| pair.invoke.index < first_end).any(|(position, pair)| {
+    left.iter().enumerate().filter(|(_, pair)| pair.invoke.index <= first_end).any(|(position, pair)| {
         let (op, rest) = (pair.invoke, [&left[..position], &left[position + 1..]].concat());
         match op.f.as_str() {
             "acquire" => holder.is_none() && has_order(Some(op), &rest),
             "release" => has_order(holder.filter(|holder| holder.process != op.process), &rest),
+            "expire" => holder.is_some_and(|holder| op.value == holder.index) && has_order(None, left),
             _ => {
                 let ends =
                     |holder: &Op| holder.index < op.index && holder.node.as_deref() == op.value.as_str();
@@ -134,10 +177,13 @@ proptest! {
     #![proptest_config(ProptestConfig { cases: cases(1000), ..ProptestConfig::default() })]
 
     #[test]
-    fn verdicts_agree_with_the_oracle(choices in prop::collection::vec((0..3_usize, 0..10_u8), 0..22)) {
+    fn verdicts_agree_with_the_oracle(choices in prop::collection::vec((0..3_usize, 0..10_u8), 0..22), lease in prop::option::of(1..12_u64)) {
         let history = random_history(&choices);
+        let acquires = history.ops().iter().filter(|op| op.f == "acquire" && op.kind == Kind::Invoke);
+        let expiry = |op: &Op| Some(Op { index: op.index + lease?, f: "expire".into(), value: op.index.into(), ..op.clone() });
+        let expiries: Vec<Op> = acquires.filter_map(expiry).collect();
         let restarts = history.ops().iter().filter(|op| op.process == Process::Nemesis);
-        let restarts = restarts.map(|invoke| Pair { invoke, completion: None });
+        let restarts = restarts.chain(&expiries).map(|invoke| Pair { invoke, completion: None });
         let ops: Vec<_> = history.pairs().filter(|pair| pair.outcome() != Kind::Fail).chain(restarts).collect();
         let calls: Vec<_> = history.pairs().map(|pair| (pair.invoke.f.as_str(), pair.outcome() == Kind::Fail)).collect();
         let is_uncontended = matches!(calls[..], [_] | [(_, false), ("release", false)]);
@@ -148,6 +194,7 @@ proptest! {
         } else {
             Validity::Valid
         };
-        prop_assert_eq!(EphemeralMutex::Plain.check(&history, &Budget::unlimited()).valid, expected);
+        let checker = Expiring { lease: lease.map(Duration::from_secs), ..PLAIN };
+        prop_assert_eq!(checker.check(&history, &Budget::unlimited()).valid, expected);
     }
 }

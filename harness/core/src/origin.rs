@@ -18,6 +18,9 @@ pub struct Origin {
     /// The isolation level. By default, the strongest.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub isolation: Option<String>,
+    /// The lease of locks, in milliseconds.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub lease_ms: Option<u64>,
 }
 
 impl Origin {

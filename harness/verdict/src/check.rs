@@ -182,7 +182,7 @@ pub(crate) fn checker(
     if let Some(checker) = own.iter().find(|checker| checker.name == name) {
         return Some((checker.make)());
     }
-    Some(find(name)?.checker(rules.isolation))
+    Some(find(name)?.checker_with_lease(rules.isolation, rules.lease_ms.map(Duration::from_millis)))
 }
 
 /// The result of a checker that this program does not have.

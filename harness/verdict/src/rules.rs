@@ -26,6 +26,9 @@ pub struct Rules {
     pub checkers: Vec<String>,
     /// The isolation level to check. `None` means the strongest.
     pub isolation: Option<Level>,
+    /// The lease of locks, in milliseconds.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub lease_ms: Option<u64>,
     /// The findings that the user has accepted.
     pub known: Vec<KnownEntry>,
     /// The invariants that were checked.
@@ -82,6 +85,7 @@ impl Rules {
             guarantees: Guarantees::of(plan),
             checkers: checkers.iter().copied().map(str::to_owned).collect(),
             isolation: plan.isolation,
+            lease_ms: plan.mix.lease_ms(),
             known: Vec::new(),
             invariants: invariants
                 .iter()
@@ -127,6 +131,7 @@ impl Rules {
             workload: Some(plan.workload.clone()),
             checkers: Some(self.checkers.clone()),
             isolation: self.isolation.map(|level| level.to_string()),
+            lease_ms: self.lease_ms,
         }
     }
 

@@ -7,7 +7,9 @@ use std::time::Duration;
 
 use rand::RngExt;
 use rand::seq::IndexedRandom;
-use rashomon_core::generator::{Generator, GeneratorContext, Invocation, Keys, Next, WorkloadOption};
+use rashomon_core::generator::{
+    Generator, GeneratorContext, Invocation, Keys, MixOption, Next, WorkloadOption,
+};
 use rashomon_core::rpc::Body;
 use rashomon_core::{Kind, NodeId, Op, Rng, Time, Value};
 use serde_json::json;
@@ -65,7 +67,10 @@ const FOREIGN_ONE_IN: u32 = 5;
 
 /// Locks are few, so that clients compete for them. Their histories must be short, because checking fencing
 /// tokens needs a search.
-const OPTIONS: &[WorkloadOption] = &options::of_keys(3, 60);
+const OPTIONS: &[WorkloadOption] = &{
+    let [arrivals, keys, skew, lifetime, length] = options::of_keys(3, 60);
+    [arrivals, keys, skew, lifetime, length, MixOption::Lease.of(0, (0, 0))]
+};
 
 impl Mutex {
     /// Locks without fencing tokens.
@@ -74,7 +79,10 @@ impl Mutex {
         summary: "acquire and release locks, which at most one client holds",
         notes: "If the lock is taken, `acquire` may wait, or fail with error 11 or 22. A free lock must not \
                 cause error 22, and must be granted in the end. A `release` by another `owner`, which clients also send, must have no \
-                effect. If your locks have leases, make them longer than the run.\n\n\
+                effect.\n\n\
+                If your locks expire, set the option `lease` to their shortest lifetime, as in `--set workload.lease=2s`. \
+                It counts from when the `acquire` was sent. A second holder before that time is a violation. \
+                Clients hold a lock for at most half a second, so a longer lease is mostly tested by faults.\n\n\
                 In the end, clients acquire each lock once more. If a lock may still be taken, because a \
                 request got no reply, they first send a `release` in the name of each possible `owner`, from \
                 another connection and to each node. If that does not free the lock, the verdict is unknown.\n\n\

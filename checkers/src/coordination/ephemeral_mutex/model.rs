@@ -6,9 +6,9 @@ use std::sync::Arc;
 use rashomon_core::history::Pair;
 use rashomon_core::{History, Kind, Value};
 
-use super::EphemeralMutex;
+use super::Expiring;
 use super::crashes::Crashes;
-use crate::Checker;
+use super::leases::Leases;
 use crate::anomalies::{completed, wrong};
 use crate::coordination::free_locks::is_foreign;
 use crate::describe::{node, returned};
@@ -17,7 +17,7 @@ use crate::linearizable::{DataType, LockOp};
 /// A mutex that may be taken from a holder whose lock has expired. It is made for one history.
 #[derive(Clone)]
 pub(super) struct ExpiringMutex {
-    checker: EphemeralMutex,
+    name: &'static str,
     /// The action of each operation that constrains the order, by the index of its invocation.
     actions: Arc<BTreeMap<u64, Action>>,
 }
@@ -27,7 +27,7 @@ pub(super) struct ExpiringMutex {
 struct Lock {
     /// The invocation index of the acquire.
     id: u64,
-    /// The event from which the lock may have ended with its node.
+    /// The event from which the lock may have expired.
     expiry: Option<u64>,
 }
 
@@ -58,8 +58,9 @@ pub(super) struct State {
 
 impl ExpiringMutex {
     /// The model for a history. The error names an event that cannot be checked.
-    pub(super) fn new(checker: EphemeralMutex, history: &History) -> Result<ExpiringMutex, String> {
-        let crashes = Crashes::new(history)?;
+    pub(super) fn new(checker: Expiring, history: &History) -> Result<ExpiringMutex, String> {
+        let crashes = checker.ends_with_node.then(|| Crashes::new(history)).transpose()?;
+        let leases = checker.lease.map(|lease| Leases::new(history, lease));
         let mut actions = BTreeMap::new();
         // The last lock of each process on each key. An indeterminate acquire has none: it explains no
         // result of another process, so it is left out together with its release.
@@ -69,11 +70,17 @@ impl ExpiringMutex {
             let (request, lock) = match (pair.invoke.f.as_str(), returned(&pair)) {
                 ("acquire" | "release", _) if is_foreign(pair.invoke) => continue,
                 ("acquire", Some(result)) => {
-                    let node = node(&pair).and_then(|name| name.parse().ok());
-                    let node = node.ok_or_else(|| wrong(&pair, "an acquire needs the node that replied"))?;
-                    let lock = Lock { id, expiry: crashes.first(node, id) };
+                    let mut crash = None;
+                    if let Some(crashes) = &crashes {
+                        let node = node(&pair).and_then(|name| name.parse().ok());
+                        let node =
+                            node.ok_or_else(|| wrong(&pair, "an acquire needs the node that replied"))?;
+                        crash = crashes.first(node, id);
+                    }
+                    let lease_end = leases.as_ref().and_then(|leases| leases.end(pair.invoke));
+                    let lock = Lock { id, expiry: crash.into_iter().chain(lease_end).min() };
                     locks.insert(client, Some(lock));
-                    let token = token(checker, result).map_err(|reason| wrong(&pair, reason))?;
+                    let token = token(checker.has_tokens, result).map_err(|reason| wrong(&pair, reason))?;
                     (Request::Acquire { token }, lock)
                 }
                 ("acquire", None) => {
@@ -91,18 +98,16 @@ impl ExpiringMutex {
             let deadline = if pair.outcome() == Kind::Ok { completed(&pair) } else { u64::MAX };
             actions.insert(id, Action { request, lock, deadline });
         }
-        Ok(ExpiringMutex { checker, actions: Arc::new(actions) })
+        Ok(ExpiringMutex { name: checker.name, actions: Arc::new(actions) })
     }
 }
 
 /// The fencing token in the result of an acquire, if the checker needs one.
-fn token(checker: EphemeralMutex, result: &Value) -> Result<Option<u64>, String> {
-    match (checker, result.as_u64()) {
-        (EphemeralMutex::Plain, _) => Ok(None),
-        (EphemeralMutex::Fenced, Some(token)) => Ok(Some(token)),
-        (EphemeralMutex::Fenced, None) => {
-            Err(format!("an acquire returns its fencing token, a number, not {result}"))
-        }
+fn token(has_tokens: bool, result: &Value) -> Result<Option<u64>, String> {
+    match result.as_u64() {
+        _ if !has_tokens => Ok(None),
+        None => Err(format!("an acquire returns its fencing token, a number, not {result}")),
+        token => Ok(token),
     }
 }
 
@@ -111,7 +116,7 @@ impl DataType for ExpiringMutex {
     type Action = Action;
 
     fn name(&self) -> &'static str {
-        self.checker.name()
+        self.name
     }
 
     fn initial(&self) -> State {
@@ -134,7 +139,7 @@ impl DataType for ExpiringMutex {
             // The release of an expired lock may succeed, but must not free the lock of the next holder.
             Request::Release => State { now: after_expiry(action.lock)?, ..*state },
         };
-        (next.now < action.deadline).then_some(next)
+        (next.now <= action.deadline).then_some(next)
     }
 
     fn lock_op(&self, action: &Action) -> Option<LockOp> {

@@ -104,7 +104,10 @@ pub(super) const DESCRIPTIONS: &[Description] = &[
         checker: "linearizable-mutex",
         summary: "the acquires and releases of a mutex are linearizable",
         notes: "Only the process that acquired a mutex may release it. In a history from Jepsen, any \
-            process may release it, as in Knossos.",
+            process may release it, as in Knossos.\n\n\
+            With the workload's option `lease`, another client may get a lock once that time has passed since \
+            the invocation of its `acquire`. The `release` of the old holder may then fail or succeed, but must \
+            not free the lock of the new holder. The other checkers of mutexes allow the same.",
         operations: "`acquire`; `release`, which must have no effect if its value has `\"holds\":false`. \
             An `acquire` with such a value is ignored.",
         indeterminate: "as for `linearizable-register`.",

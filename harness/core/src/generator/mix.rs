@@ -4,7 +4,9 @@
 //! workload says which of them it has, with its own default and the range in which runs vary them.
 
 use std::fmt;
+use std::time::Duration;
 
+use humantime_serde::re::humantime;
 use rand::RngExt;
 use serde::{Deserialize, Serialize};
 
@@ -24,6 +26,7 @@ pub enum MixOption {
     ReadOnly,
     ReadOnlyLength,
     Deletes,
+    Lease,
 }
 
 /// When clients send their requests. Each is harder on a system than the one before.
@@ -46,7 +49,7 @@ impl Arrivals {
 
 impl MixOption {
     /// All options, in the order in which they are shown.
-    pub const ALL: [MixOption; 10] = [
+    pub const ALL: [MixOption; 11] = [
         MixOption::Arrivals,
         MixOption::Reads,
         MixOption::Keys,
@@ -57,6 +60,7 @@ impl MixOption {
         MixOption::ReadOnly,
         MixOption::ReadOnlyLength,
         MixOption::Deletes,
+        MixOption::Lease,
     ];
 
     /// The name in a plan, and after `--set workload.`.
@@ -72,6 +76,7 @@ impl MixOption {
             MixOption::ReadOnly => "read-only",
             MixOption::ReadOnlyLength => "read-only-length",
             MixOption::Deletes => "deletes",
+            MixOption::Lease => "lease",
         }
     }
 
@@ -90,6 +95,9 @@ impl MixOption {
             }
             MixOption::ReadOnlyLength => "how many keys those transactions read",
             MixOption::Deletes => "the share of deletes among the changes of a register",
+            MixOption::Lease => {
+                "if above 0, the time after which the system may give a lock to another client"
+            }
         }
     }
 
@@ -105,6 +113,8 @@ impl MixOption {
             MixOption::TransactionLength | MixOption::ReadOnlyLength => (1, 100),
             MixOption::ReadOnly => (0, 95),
             MixOption::Deletes => (0, 50),
+            // In milliseconds.
+            MixOption::Lease => (0, 24 * 60 * 60 * 1000),
         }
     }
 
@@ -117,10 +127,13 @@ impl MixOption {
         matches!(self, MixOption::Reads | MixOption::Skew | MixOption::ReadOnly | MixOption::Deletes)
     }
 
-    /// A value as users write it: `5`, `90%` or `bursts`.
+    /// A value as users write it: `5`, `90%`, `2s` or `bursts`.
     pub fn text(self, number: u64) -> String {
         match self {
             MixOption::Arrivals => Arrivals::NAMES[number as usize].to_owned(),
+            MixOption::Lease => {
+                humantime::format_duration(Duration::from_millis(number)).to_string().replace(' ', "")
+            }
             _ if self.is_share() => format!("{number}%"),
             _ => number.to_string(),
         }
@@ -140,6 +153,9 @@ impl MixOption {
         let text = value.as_str().map_or_else(|| value.to_string(), str::to_owned);
         let number = match self {
             MixOption::Arrivals => (0..).zip(Arrivals::NAMES).find(|(_, name)| *name == text).map(|(n, _)| n),
+            MixOption::Lease => (humantime::parse_duration(&text).ok())
+                .filter(|lease| lease.subsec_nanos().is_multiple_of(1_000_000))
+                .and_then(|lease| lease.as_millis().try_into().ok()),
             _ if self.is_share() => text.strip_suffix('%').and_then(|digits| digits.parse().ok()),
             _ => text.parse().ok(),
         };
@@ -236,6 +252,11 @@ impl Mix {
     /// Whether no option has a value.
     pub fn is_empty(&self) -> bool {
         *self == Mix::default()
+    }
+
+    /// The lease of locks in milliseconds, if they have one.
+    pub fn lease_ms(&self) -> Option<u64> {
+        self.get(MixOption::Lease).filter(|lease| *lease > 0)
     }
 
     /// When requests are sent.

@@ -155,6 +155,7 @@ fn question(arguments: &CheckArguments) -> Result<Question, String> {
         checker: arguments.model.clone(),
         initial,
         isolation: arguments.isolation,
+        lease: None,
         nil_reads_anything: arguments.nil.map(|nil| nil == Nil::Wildcard),
         by_search: arguments.by_search,
     })

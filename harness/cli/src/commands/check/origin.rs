@@ -2,6 +2,7 @@
 //! could be too strict, since a session store and a linearizable one get the same requests.
 
 use std::path::Path;
+use std::time::Duration;
 
 use rashomon_checkers::{Question, registry};
 use rashomon_core::Origin;
@@ -28,13 +29,13 @@ pub(super) fn questions(
     question: &Question,
 ) -> Result<Vec<Question>, InputFailure> {
     let origin = Some(content.origin()?).filter(|origin| *origin != Origin::default());
-    let Origin { workload, checkers, isolation } =
+    let Origin { workload, checkers, isolation, lease_ms } =
         origin.or_else(|| origin_of_run(&folder(source)?)).unwrap_or_default();
     let isolation = match (question.isolation, isolation) {
         (None, Some(name)) => Some(name.parse().map_err(InputFailure::input)?),
         (asked, _) => asked,
     };
-    let question = Question { isolation, ..question.clone() };
+    let question = Question { isolation, lease: lease_ms.map(Duration::from_millis), ..question.clone() };
     if question.checker.is_some() || workload.is_none() && checkers.is_none() {
         return Ok(vec![question]);
     }

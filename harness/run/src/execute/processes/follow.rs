@@ -7,14 +7,13 @@ use std::thread;
 use std::time::{Duration, Instant};
 
 use rashomon_checkers::fault_span;
-use rashomon_checkers::isolation::Level;
 use rashomon_checkers::registry::{find, is_builtin};
 use rashomon_core::{History, Op, Process, Time, Validity, Verdict};
 use rashomon_verdict::check::{self, Limits};
-use rashomon_verdict::{Facts, provisional};
+use rashomon_verdict::{Facts, Rules, provisional};
 
 use crate::Host;
-use crate::progress::{Event, Observer};
+use crate::progress::{Event, Observer, Phase};
 
 /// Minimum pause between two checks of the history.
 const PAUSE: Duration = Duration::from_millis(200);
@@ -35,6 +34,8 @@ pub(crate) struct Follower<'a> {
     check: Arc<Mutex<PrefixCheck>>,
     checking: Checking,
     has_violation: bool,
+    /// Whether a rehearsal has begun and not passed. A wrong system file may then explain any anomaly.
+    is_rehearsing: bool,
 }
 
 /// Where the checks run.
@@ -52,11 +53,11 @@ impl<'a> Follower<'a> {
         observer: &'a mut dyn Observer,
         checkers: &[&'static str],
         ends_early: bool,
-        isolation: Option<Level>,
+        rules: &Rules,
         host: &Host,
     ) -> Follower<'a> {
         let (history, received) = channel();
-        let check = PrefixCheck { ends_early, ..PrefixCheck::new(received, checkers, isolation) };
+        let check = PrefixCheck { ends_early, ..PrefixCheck::new(received, checkers, rules) };
         let check = Arc::new(Mutex::new(check));
         let checking = if host.is_real() {
             let (report, violations) = channel();
@@ -66,7 +67,7 @@ impl<'a> Follower<'a> {
         } else {
             Checking::Inline { due: Time::ZERO }
         };
-        Follower { observer, history, check, checking, has_violation: false }
+        Follower { observer, history, check, checking, has_violation: false, is_rehearsing: false }
     }
 
     fn new_violation(&mut self, now: Time) -> Option<String> {
@@ -87,6 +88,10 @@ impl Observer for Follower<'_> {
             // Sending fails once the history is too long to follow, which is harmless.
             Event::Op(op) => drop(self.history.send((*op).clone())),
             Event::Violation(_) => self.has_violation = true,
+            Event::Phase(phase @ (Phase::Rehearsing | Phase::WarmingUp)) => {
+                self.is_rehearsing = *phase == Phase::Rehearsing;
+            }
+            Event::Tick(_) if self.is_rehearsing => {}
             Event::Tick(now) => {
                 if let Some(violation) = self.new_violation(*now) {
                     self.has_violation = true;
@@ -149,11 +154,11 @@ struct PrefixCheck {
 }
 
 impl PrefixCheck {
-    fn new(received: Receiver<Op>, checkers: &[&'static str], isolation: Option<Level>) -> PrefixCheck {
+    fn new(received: Receiver<Op>, checkers: &[&'static str], rules: &Rules) -> PrefixCheck {
         let mut checkers = checkers.to_vec();
         checkers.retain(|name| is_builtin(name));
         let mut facts = Facts::default();
-        facts.rules.isolation = isolation;
+        (facts.rules.isolation, facts.rules.lease_ms) = (rules.isolation, rules.lease_ms);
         PrefixCheck { received, window: Window::default(), checkers, facts, ends_early: true }
     }
 
@@ -201,7 +206,7 @@ impl PrefixCheck {
 
     /// Drops the events, and accepts no more.
     fn stop(&mut self) {
-        *self = PrefixCheck::new(channel().1, &[], None);
+        *self = PrefixCheck::new(channel().1, &[], &Rules::default());
     }
 }
 
@@ -274,8 +279,13 @@ mod tests {
     #[test]
     fn a_violation_ends_the_run_before_its_history_is_complete() {
         let mut observer = NoObserver;
-        let mut follower =
-            Follower::new(&mut observer, &["linearizable-register", "set"], true, None, &Host::Real);
+        let mut follower = Follower::new(
+            &mut observer,
+            &["linearizable-register", "set"],
+            true,
+            &Rules::default(),
+            &Host::Real,
+        );
         let ops = [
             op(0, Kind::Invoke, "write", 1.into()),
             op(1, Kind::Ok, "write", 1.into()),
@@ -303,7 +313,7 @@ mod tests {
                 .ops()
                 .iter()
                 .for_each(|op| sender.send(op.clone()).unwrap());
-            let mut check = PrefixCheck::new(received, &["process-crash-register"], None);
+            let mut check = PrefixCheck::new(received, &["process-crash-register"], &Rules::default());
             assert_eq!(check.violation().is_some(), is_violation);
         }
     }

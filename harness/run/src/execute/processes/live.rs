@@ -76,10 +76,11 @@ pub(super) fn run(
     } else {
         // Report no violation early if a `[[known]]` entry may match. A known anomaly must not end the run,
         // and only the whole history shows whether an anomaly is known.
-        let may_be_known = subject.rules(plan, settings).may_be_known(None, |kind| kinds.contains(&kind));
+        let rules = subject.rules(plan, settings);
+        let may_be_known = rules.may_be_known(None, |kind| kinds.contains(&kind));
         let may_be_allowed = subject.shell.is_some() && plan.allows_lost_writes();
         let checkers = if may_be_allowed { &[] } else { subject.checkers };
-        follower = Follower::new(observer, checkers, !may_be_known, plan.isolation, &settings.host);
+        follower = Follower::new(observer, checkers, !may_be_known, &rules, &settings.host);
         &mut follower
     };
     let outcome =
