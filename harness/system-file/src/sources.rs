@@ -41,9 +41,9 @@ pub struct Sources {
     pub files: BTreeMap<PathBuf, (String, bool)>,
     /// The files and folders that are not copied, each with the reason.
     pub omitted: BTreeMap<PathBuf, String>,
-    /// The files that are copied, or omitted only because they have a known secret. Other omitted files may
-    /// be no more than a password, which their checksum would reveal.
-    pub texts: BTreeSet<PathBuf>,
+    /// The files that get a checksum: those that are copied, or omitted only because they have a known
+    /// secret. Other omitted files may be no more than a password, which their checksum would reveal.
+    pub checked: BTreeSet<PathBuf>,
     /// The system file and the files that it names, whether they are copied or not.
     pub named: BTreeSet<PathBuf>,
 }
@@ -123,9 +123,22 @@ impl Program {
                 *text = absolute.iter().fold(text.clone(), |text, (from, to)| text.replace(from, to));
             }
         }
-        sources.texts = sources.files.keys().cloned().collect();
+        sources.checked = sources.files.keys().cloned().collect();
         sources.remove_secrets(&system_files);
         Some(sources)
+    }
+
+    /// The sources of a program whose system file is generated from these Compose files, or from this
+    /// executable. They get checksums, and are not copied. `None` for a built-in program.
+    pub fn given_files(&self, files: &[PathBuf]) -> Option<Sources> {
+        let Folder::Disk(..) = self.folder else { return None };
+        let folder = self.folder.path().canonicalize().ok()?;
+        let name = |file: &PathBuf| {
+            let parent = std::path::absolute(file).ok()?.with_file_name("").canonicalize().ok()?;
+            Some(relative(&parent.join(file.file_name()?), &folder))
+        };
+        let checked = files.iter().filter_map(name).collect();
+        Some(Sources { folder, checked, ..Sources::default() })
     }
 
     /// The files that the system file names, and the folders to search.

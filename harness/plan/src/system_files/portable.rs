@@ -10,7 +10,7 @@ use rashomon_results::store::SystemCopy;
 use rashomon_results::{RunFolder, StoreError};
 use rashomon_system_file::Sources;
 
-use crate::registry::split_variant;
+use crate::registry::{split_files, split_variant};
 use crate::{Machine, Plan, PlanError, PlanFile};
 
 /// The file name of the plan that `shrink` writes. The folder of a run of that plan lies beside it.
@@ -25,18 +25,20 @@ pub fn store(plan: &Plan, run: &RunFolder) -> Result<(), StoreError> {
     if let Some(input) = &plan.input {
         run.write_result(INPUT, &input.text)?;
     }
-    let sources = plan.system.kind.program().and_then(|program| program.sources(plan.nodes));
-    let Some(Sources { folder, files, omitted, texts, .. }) = sources else { return Ok(()) };
+    let Some(program) = plan.system.kind.program() else { return Ok(()) };
     let argument = plan.system.argument();
+    let named = split_files(split_variant(argument).0);
+    let sources = program.sources(plan.nodes).or_else(|| program.given_files(&named));
+    let Some(Sources { folder, files, omitted, checked, .. }) = sources else { return Ok(()) };
     let checksum = |name: PathBuf| SystemCopy::checksum(&folder.join(&name)).map(|checksum| (name, checksum));
     let copy = SystemCopy {
         version: rashomon_core::format::VERSION,
         name: plan.system.name.clone(),
         argument: argument.to_owned(),
-        original: folder.join(Path::new(split_variant(argument).0).file_name().unwrap_or_default()),
+        original: folder.join(named[0].file_name().unwrap_or_default()),
         files: files.iter().map(|(name, (_, is_executable))| (name.clone(), *is_executable)).collect(),
         omitted,
-        checksums: texts.into_iter().filter_map(checksum).collect(),
+        checksums: checked.into_iter().filter_map(checksum).collect(),
     };
     run.write_system(&copy, |name| &files[name].0)
 }
@@ -67,12 +69,20 @@ pub fn locate(
             .filter(|copy| plan.system.as_ref() == Some(&copy.argument))
         {
             return match chosen {
-                Some(argument) => Ok(changes(&copy, split_variant(argument).0.as_ref())),
+                Some(argument) => Ok(changes(&copy, &first_file(argument))),
+                // A Compose project or an executable has no system file, and no copy.
+                None if copy.files.is_empty() && copy.omitted.is_empty() => {
+                    Ok(changes(&copy, &first_file(&copy.argument)))
+                }
                 None => locate_system(plan, run, &copy, machine),
             };
         }
     }
     Ok(Vec::new())
+}
+
+fn first_file(argument: &str) -> PathBuf {
+    split_files(split_variant(argument).0).swap_remove(0)
 }
 
 fn locate_system(
