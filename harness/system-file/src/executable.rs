@@ -57,7 +57,8 @@ impl Program {
             };
             ProgramError { origin, line: None, reason: reason.to_owned() }
         });
-        Ok(program)
+        // The user has no such file.
+        Ok(Program { client_place: None, ..program })
     }
 }
 

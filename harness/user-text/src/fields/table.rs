@@ -205,6 +205,10 @@ fn merge(base: &mut Vec<Field>, over: Vec<Field>, path: &[&str]) {
         match (&mut base[position].content, new.content) {
             (Content::Table(old), Content::Table(fields)) => {
                 merge(old, fields, &[path, &[&new.name]].concat());
+                // A request that fails is shown with the line that has changed it last.
+                if let ["client", _] = path {
+                    (base[position].origin, base[position].line) = (new.origin, new.line);
+                }
             }
             (Content::List(old), Content::List(entries)) if path.is_empty() && new.name == "known" => {
                 old.extend(entries);
@@ -236,4 +240,20 @@ fn are_alternatives(path: &[&str], one: &str, other: &str) -> bool {
         _ => &[],
     };
     groups.iter().any(|group| group.contains(&one) && group.contains(&other))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_changed_request_has_the_place_of_its_change() {
+        let file = |origin, text| Source { origin, text }.parse().unwrap();
+        let base = file("base.toml", "client.http.read = { get = '/a', value = '' }");
+        let mut table = file("own.toml", "\nclient.http.read.get = '/b'").based_on(base);
+        for name in ["client", "http"] {
+            table = table.take(name).unwrap().table(name).unwrap();
+        }
+        assert_eq!(table.take("read").unwrap().place(), "own.toml:2: `read`");
+    }
 }

@@ -6,6 +6,7 @@ use std::time::{Duration, Instant, SystemTime};
 
 use rashomon_core::client::Policy;
 use rashomon_core::erased::ProbeParser;
+use rashomon_core::rpc::Body;
 use rashomon_core::{
     AnyProbe, DataLoss, DiskKind, FaultKind, Need, NodeId, ProbeKind, RunId, Validity, WorldError,
 };
@@ -14,6 +15,7 @@ use rashomon_live::logging::{self, OrLog};
 use rashomon_live::{Config, LiveWorld, PodLease, Traps, pipes};
 use rashomon_plan::{Nemesis, Plan, SystemKind};
 use rashomon_results::RunFolder;
+use rashomon_workloads::Workload;
 
 use super::follow::Follower;
 use crate::Host;
@@ -65,8 +67,7 @@ pub(super) fn run(
     if plan.is_exclusive() && !is_shell {
         subject.clients.start_keys_at(unused_key());
     }
-    let reads = subject.clients.first_reads();
-    let first_read = reads.iter().map(|read| subject.clients.request(read)).find(|request| request.read_only);
+    let first_read = first_read(subject.clients.as_ref());
     // A shell may inject any fault.
     let kinds = if is_shell { plan.possible_kinds().into_iter().collect() } else { plan.kinds() };
     let subject = Subject { repeats, shell, ..subject };
@@ -123,7 +124,7 @@ pub(super) fn run(
                     .left()
                     .and_then(|left| Instant::now().checked_add(left.saturating_sub(SHUTDOWN))),
                 copies_data: plan.measure.is_none(),
-                first_read: first_read.map(|request| request.body),
+                first_read,
                 policy,
                 ready_timeout,
                 crash_points: plan.nemesis.has_crash_points(),
@@ -151,6 +152,12 @@ pub(super) fn run(
         remove_data(plan, &outcome.folder);
     }
     Ok(outcome)
+}
+
+/// A request that changes nothing, if the workload can send one before its first write.
+fn first_read(workload: &dyn Workload) -> Option<Body> {
+    let mut requests = workload.first_reads().into_iter().map(|read| workload.request(&read));
+    Some(requests.find(|request| request.read_only)?.body)
 }
 
 fn links(plan: &Plan, run: &RunFolder, settings: &Settings) -> Result<Links, RunError> {
