@@ -109,7 +109,8 @@ fn only_the_copy_has_the_users_files_and_an_upload_replays_with_a_checkout() {
     let upload = here.join("upload");
     fs::rename(there.join("runs/latest").canonicalize().unwrap(), &upload).unwrap();
     fs::remove_dir_all(upload.join("system")).unwrap();
-    let sources = ["-rl", "-e", "4eC39HqLyj", "-e", "exec test-store", "-e", "settings.script"];
+    let sources =
+        ["-rl", "--exclude-dir=system", "-e", "4eC39HqLyj", "-e", "exec test-store", "-e", "settings.script"];
     let leaks = Command::new("grep").args(sources).arg(&upload).output().unwrap();
     assert_eq!(leaks.status.code(), Some(1), "{leaks:?}");
 

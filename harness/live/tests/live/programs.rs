@@ -209,7 +209,7 @@ fn a_clock_changes_below_a_parent_that_sends_signals() {
 fn a_clock_that_cannot_be_changed_is_an_error_with_the_cause() {
     let mut cluster = cluster("echo serving; exec sleep 1000");
     let supervisor = cluster.world.pids()[&NodeId(1)];
-    let program = tree::descendants(supervisor as i32).unwrap()[0];
+    let program = tree::descendants(supervisor).unwrap()[0];
     let maps = std::fs::read_to_string(format!("/proc/{program}/maps")).unwrap();
     let vdso = maps.lines().find(|line| line.ends_with("[vdso]")).unwrap().split('-').next().unwrap();
     // The header of an ELF library has padding here, so the program does not notice the change.
