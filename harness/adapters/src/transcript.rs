@@ -21,6 +21,7 @@ pub struct Transcript {
     /// Each request with its reply.
     messages: Vec<(String, Option<String>)>,
     place: Option<String>,
+    is_rejection: bool,
 }
 
 impl Transcript {
@@ -44,6 +45,7 @@ impl Transcript {
             request: in_one_line(requests),
             reply: last_reply.is_some().then(|| in_one_line(replies)),
             place: self.place.clone(),
+            is_rejection: self.is_rejection,
         })
     }
 }
@@ -80,6 +82,11 @@ pub fn received(reply: impl FnOnce() -> String) {
             *last = Some(reply());
         }
     });
+}
+
+/// Reports that the reply calls the request itself wrong.
+pub(crate) fn rejected() {
+    update(|transcript| transcript.is_rejection = true);
 }
 
 /// Reports where the system file defines the request.

@@ -57,7 +57,12 @@ impl Exchanges {
         let LastCall { body, transcript } = calls.as_ref()?.get(&process)?;
         Some(transcript.exchange().unwrap_or_else(|| {
             let request = beginning(Value::Object(body.clone()).to_string().as_bytes());
-            Exchange { request: format!("{request} (not sent)"), reply: None, place: None }
+            Exchange {
+                request: format!("{request} (not sent)"),
+                reply: None,
+                place: None,
+                is_rejection: false,
+            }
         }))
     }
 

@@ -25,6 +25,10 @@ pub struct ProgramInfo {
     pub images: Vec<UsedImage>,
     /// Whether a file of the user's lists its workloads itself.
     pub(crate) lists_workloads: bool,
+    /// Whether a file of the user's leaves the number of nodes to the default.
+    pub(crate) lacks_size: bool,
+    /// Whether a file of the user's says how requests are sent, and so may be wrong about them.
+    pub describes_requests: bool,
     /// Whether the file defines the request `delete` of registers.
     pub(crate) defines_delete: bool,
     /// Why its clients cannot delete a register, if they cannot.

@@ -10,7 +10,9 @@ use rashomon_results::trials::TrialResult;
 pub enum Phase {
     /// The nodes start.
     Starting,
-    /// One client sends requests until they succeed.
+    /// A few requests with known answers show that the system serves, and that its file is right.
+    Rehearsing,
+    /// The run learns what is normal before the first fault.
     WarmingUp,
     /// Clients send requests, and faults are injected.
     Main,
@@ -37,7 +39,7 @@ impl Phase {
     pub fn title(self) -> &'static str {
         match self {
             Phase::Starting => "starting nodes",
-            Phase::WarmingUp => "waiting until requests succeed",
+            Phase::Rehearsing | Phase::WarmingUp => "waiting until requests succeed",
             Phase::Main => "running",
             Phase::Draining => "waiting for open ops",
             Phase::Healing => "healing",

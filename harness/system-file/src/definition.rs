@@ -64,6 +64,10 @@ pub struct Program {
     pub summary: String,
     /// The default number of nodes.
     pub nodes: u16,
+    /// Whether the file is the user's, and says neither by `nodes` nor by roles how many nodes run.
+    pub lacks_size: bool,
+    /// Whether the file is the user's, and says how requests are sent.
+    pub describes_requests: bool,
     /// The workloads that it can serve, the default first. Clients can send all their requests.
     pub workloads: Vec<String>,
     /// Whether the file is the user's and lists these workloads itself, so that a test runs each of them.

@@ -18,6 +18,11 @@ pub(super) fn report(record: &Record, rules: &Rules, found: &mut Conclusions) {
         return report_shell(record, found);
     }
     let baseline = report_baseline(record, rules, &mut found.notes);
+    if record.ended.is_before_faults() {
+        // That is the reason for all else that the run has left out.
+        found.coverage.retain(|fault| fault.injected > 0);
+        return found.problems.extend(baseline);
+    }
     let stale_answers = report_stale_answers(record);
     if guarantees.is_black_box {
         mark_idle_faults(record, found);
@@ -52,7 +57,7 @@ pub(super) fn report(record: &Record, rules: &Rules, found: &mut Conclusions) {
     let stalled = (record.ended == Ended::Budget && is_starved && has_untested)
         .then(|| "the machine was so busy that not all faults fitted into the --budget".to_owned());
     let gaps = stalled.into_iter().chain(all_idle).chain(unobserved_faults(record, rules));
-    let gaps = gaps.chain(too_little_work(record)).map(|gap| vacuous(&gap));
+    let gaps = gaps.chain(too_little_work(record, rules)).map(|gap| vacuous(&gap));
     found.problems.extend(gaps.chain(baseline).chain(stale_answers));
 }
 
@@ -66,7 +71,9 @@ fn report_baseline(record: &Record, rules: &Rules, notes: &mut Vec<Note>) -> Opt
     let Tally { total, errors } = record.baseline;
     let last = record.baseline_error.as_ref().map(|error| format!(", the last with: {error:.200}"));
     let failed = format!("{errors} of {total} requests failed without any fault{}", last.unwrap_or_default());
-    if Expectation::of(rules.expected_errors).is_exceeded_by(record.baseline, 1.0) {
+    if record.has_lasting_errors
+        || Expectation::of(rules.expected_errors).is_exceeded_by(record.baseline, 1.0)
+    {
         let advice = if record.suggests_overload() {
             "Most timed out, so try a lower --rate".to_owned()
         } else {
@@ -140,12 +147,21 @@ fn should_be_noticed(fault: &InjectedFault, record: &Record, rules: &Rules) -> b
     (fault.kind.is_outage() || fault.kind.is_rolling()) && !may_hide && !fault.is_internal
 }
 
-fn too_little_work(record: &Record) -> Option<String> {
+fn too_little_work(record: &Record, rules: &Rules) -> Option<String> {
     let Work { ended, executed } = record.operations;
     let served = record.totals.served;
     let tested = record.totals.tested;
     let is_rare = |work: Work| work.executed * MIN_EXECUTED < work.ended;
     let was_down = served.0 < tested.0 / MIN_SERVED && executed < FEW_OPERATIONS && executed * 2 < ended;
+    // The errors of a start are not counted, but they must not take most of a run that has no fault.
+    let has_errors = Expectation::of(rules.expected_errors)
+        .is_exceeded_by(Tally { total: ended, errors: ended - executed }, 1.0);
+    if rules.is_program && record.faults.is_empty() && served.0 < tested.0 / 2 && has_errors {
+        let (served, tested) = (served.as_secs_f64(), tested.as_secs_f64());
+        return Some(format!(
+            "the system served clients for only {served:.1} of {tested:.1} s, without any fault"
+        ));
+    }
     if is_rare(record.operations) || was_down {
         return Some(format!("only {executed} of {ended} operations succeeded before the final reads"));
     }
@@ -176,6 +192,9 @@ pub(super) fn shortcomings(
     ended: Ended,
 ) -> Vec<Problem> {
     let mut problems = Vec::new();
+    if ended.is_before_faults() {
+        return problems;
+    }
     // The row of the invariants says itself whether they saw anything.
     let has_only_invariants = !rules.has_clients && !rules.invariants.is_empty();
     if !rules.has_clients && rules.invariants.is_empty() && !rules.skipped_invariants.is_empty() {
@@ -213,6 +232,8 @@ pub(super) fn shortcomings(
         | Ended::Complete
         | Ended::Shell
         | Ended::Crashed
+        | Ended::Unrehearsed
+        | Ended::TooManyErrors
         | Ended::Recorded => {}
     }
     if checkers.is_empty() {

@@ -77,6 +77,8 @@ pub(crate) fn decide(
     let guarantees = rules.guarantees;
     let mut checkers: Vec<Verdict> =
         checkers.into_iter().map(|row| provisional::proven_part(row, rules, record)).collect();
+    // A wrong system file would make a correct program look as if it lost its writes.
+    checkers.retain(|row| !record.is_file_unproven || row.valid == Validity::Valid);
     let (mut observations, incidents) = recovery::apply(record, guarantees);
     let mut found = Conclusions::of(record);
     found.problems.extend(incidents.iter().map(|(_, incident)| incident.problem()));

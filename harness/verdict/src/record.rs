@@ -200,11 +200,17 @@ pub struct Record {
     pub writes: Work,
     /// The first attempts of a program's requests between its start and the first fault, and their errors.
     pub baseline: Tally,
+    /// Whether too many of them have failed both in the start and afterwards.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub has_lasting_errors: bool,
     /// How many of those requests have timed out.
     pub baseline_timeouts: u64,
     /// The last of those errors.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub baseline_error: Option<String>,
+    /// Whether the run ended before a rehearsal had shown that the system file describes the requests rightly.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub is_file_unproven: bool,
     /// The reads when no replica had a reason to be behind. Errors are answers that lacked an old write.
     pub stale_answers: Tally,
     /// The number of messages between nodes, if it is known.

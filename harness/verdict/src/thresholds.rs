@@ -52,6 +52,12 @@ pub const SHORT_WINDOW: u64 = 10;
 /// may take a minute.
 pub const MIN_CHECKS: u64 = 4;
 
+// The rehearsal.
+
+/// A step that has failed so often, and for the [`SAMPLING_TIME`], does not work. Even if half of all requests
+/// fail, that has a probability below [`CHANCE`].
+pub const MIN_REHEARSAL_TRIES: u32 = 10;
+
 // The baseline.
 
 /// The longest time spent on one [`WINDOW`] of requests. A slow system gets a smaller baseline, and keeps its

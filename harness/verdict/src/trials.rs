@@ -151,7 +151,7 @@ pub(crate) fn conclude(
         results.push(result);
     }
     let advice = match record.ended {
-        ended if ended.is_aborted() || ended == Ended::Unrehearsed => ended.to_string(),
+        ended if ended.is_aborted() || ended.is_before_faults() => ended.to_string(),
         Ended::TimeLimit if findings.is_empty() => "a longer --time-limit runs them".to_owned(),
         Ended::Budget => "a longer --budget runs them".to_owned(),
         _ => "--keep-going runs them".to_owned(),

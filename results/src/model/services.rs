@@ -36,6 +36,8 @@ pub struct ServiceTable {
 pub enum Observed {
     /// No request, health check or test has noticed that the service was down.
     No,
+    /// A service that the test needs has called it while it was down, and has hidden those errors from clients.
+    ByCalls,
     /// Only the service's own health check notices. It shows that the service is back, but not that others
     /// can use it.
     ByOwnHealthCheck,
@@ -159,6 +161,11 @@ impl ServiceTable {
         let mut gaps = Vec::new();
         for (observer, label, reason) in [
             (Observed::No, "not observed: ", "no request, health check or test noticed the faults there"),
+            (
+                Observed::ByCalls,
+                "hidden: ",
+                "calls of other services failed, and no request or test noticed that",
+            ),
             (
                 Observed::ByOwnHealthCheck,
                 "health check only: ",

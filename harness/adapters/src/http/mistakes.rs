@@ -16,6 +16,7 @@ use super::Http;
 use super::config::HttpRequest;
 use super::login::LOGIN;
 use super::reply::HttpReply;
+use crate::transcript;
 
 const LOGIN_ADVICE: &str = "A `login` in [client.http] can get a token or a cookie";
 /// RFC 9110, section 13.1.1.
@@ -65,6 +66,9 @@ impl Http {
             }
             Ok(error) | Err(error) => error,
         };
+        if !is_listed && matches!(status, 400 | 401 | 403 | 405 | 415 | 422 | 428) {
+            transcript::rejected();
+        }
         let with_place = |reason: &dyn std::fmt::Display| format!("{}: {reason}", expressed.place);
         let text = match status {
             ..400 | 401 if is_login => with_place(error),

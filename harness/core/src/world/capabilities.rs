@@ -79,6 +79,8 @@ pub struct Exchange {
     pub reply: Option<String>,
     /// The file and line that define the request, or else those of the `[client]` table.
     pub place: Option<String>,
+    /// Whether the reply says that the request itself is wrong, as status 401 does.
+    pub is_rejection: bool,
 }
 
 /// Provides the evidence that explains why a node has failed.
@@ -111,6 +113,9 @@ pub trait Diagnostics {
 pub trait Connections {
     /// The links on which connections were opened so far, each with a port of its receiver.
     fn opened(&self) -> Vec<(Link, u16)>;
+
+    /// How often the sender of each link has tried to open a connection so far.
+    fn attempts(&self) -> Vec<(Link, u64)>;
 
     /// The connections that faults have broken without notice, and that are still open at one end.
     fn silent(&self) -> Vec<SilentConnection>;

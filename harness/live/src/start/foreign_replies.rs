@@ -34,7 +34,7 @@ impl EarlyReply {
     /// The error that ends the run. `failure` is why the nodes did not start, as when the other server has
     /// their port.
     pub(crate) fn into_error(self, failure: Option<WorldError>) -> WorldError {
-        let Exchange { request, reply, place } = self.exchange;
+        let Exchange { request, reply, place, .. } = self.exchange;
         let reason = format!(
             "a read succeeded before any node had started, so the client program reaches another server. The test \
              would overwrite its data\nrequest: {request}\nreply:   {}\nsee {}\nGive the client program the address \

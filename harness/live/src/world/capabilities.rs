@@ -164,6 +164,10 @@ impl Connections for LiveWorld {
         self.network.fabric.connections()
     }
 
+    fn attempts(&self) -> Vec<(Link, u64)> {
+        self.network.fabric.connection_attempts()
+    }
+
     fn silent(&self) -> Vec<SilentConnection> {
         self.network.fabric.silent_connections()
     }

@@ -88,6 +88,8 @@ struct Queue {
 #[derive(Debug)]
 pub struct Tracker {
     connections: FxHashMap<Key, Connection>,
+    /// How often the sender of each link has tried to open a connection.
+    pub(crate) attempts: BTreeMap<Link, u64>,
     classes: Classes,
     armed: ArmedPoints,
     /// The faults that name no class of message, and wait for the next suitable message of their nodes.
@@ -113,6 +115,7 @@ impl Tracker {
     pub fn new(roles: impl IntoIterator<Item = (NodeId, String)>) -> Tracker {
         Tracker {
             connections: FxHashMap::default(),
+            attempts: BTreeMap::new(),
             classes: Classes::new(roles),
             armed: ArmedPoints::default(),
             waiting: BTreeMap::new(),
@@ -137,6 +140,7 @@ impl Tracker {
                 .get(&key)
                 .is_none_or(|old| old.initial != segment.sequence || old.state == State::Forgotten)
         {
+            *self.attempts.entry(link).or_default() += 1;
             self.make_room();
             self.connections.insert(key, Connection::new(now, link, segment));
         }

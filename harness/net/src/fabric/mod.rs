@@ -316,6 +316,11 @@ impl Fabric {
         connections.iter().flat_map(|(link, ports)| ports.iter().map(|port| (*link, *port))).collect()
     }
 
+    /// How often the sender of each link has tried to open a connection.
+    pub fn connection_attempts(&self) -> Vec<(Link, u64)> {
+        self.shared.tracker().map_or_default(|tracker| tracker.attempts.clone().into_iter().collect())
+    }
+
     /// The addresses at which the programs of a machine listen. Empty unless it has a network of its own.
     pub fn listeners(&self, machine: NodeId) -> io::Result<Vec<SocketAddr>> {
         self.counters.get(&machine).map_or(Ok(Vec::new()), KernelCounters::listeners)

@@ -90,6 +90,7 @@ fn plan(
     let options = options(&layers.table(|fields| &fields.options), system)?;
 
     let Sourced { value: nodes, origin } = layers.get(|fields| fields.nodes);
+    let is_size_assumed = nodes.is_none() && system.declared.lacks_size && !system.speaks_maelstrom();
     let nodes = nodes.unwrap_or(system.nodes);
     check::cluster_size(nodes, system, world.capabilities.environment)
         .map_err(|reason| origin.error("nodes", reason))?;
@@ -117,6 +118,7 @@ fn plan(
     let values = Values {
         system: Arc::clone(system),
         nodes,
+        is_size_assumed,
         workload,
         input,
         isolation,

@@ -29,6 +29,8 @@ pub(super) fn of(program: &Program) -> ProgramInfo {
         defaults: defaults::of(program),
         images: program.images().into_iter().map(|(role, name, id)| UsedImage { role, name, id }).collect(),
         lists_workloads: program.lists_workloads,
+        lacks_size: program.lacks_size,
+        describes_requests: program.describes_requests,
         defines_delete: program.defines_delete,
         delete_obstacle: program.client.delete_obstacle(),
         reuses_versions: program.client.reuses_versions(),

@@ -147,7 +147,7 @@ fn check_start(
 ) -> Result<(), RunError> {
     let folder = folder.to_owned();
     match failure {
-        Some(InterpreterError::OldData(reason)) => {
+        Some(InterpreterError::Refused(reason)) => {
             Err(RunError::Refused { reason: notes::with_advice(plan, reason), folder })
         }
         Some(InterpreterError::NoService(reason)) => {

@@ -36,6 +36,11 @@ pub(super) fn opened_connections(world: &dyn World) -> Vec<(Link, u16)> {
     world.connections().map_or_default(Connections::opened)
 }
 
+/// How often the sender of each link has tried to connect. Empty if the world does not observe connections.
+pub(super) fn connection_attempts(world: &dyn World) -> Vec<(Link, u64)> {
+    world.connections().map_or_default(Connections::attempts)
+}
+
 /// The connections that faults have broken without notice. Empty if the world does not observe
 /// connections.
 pub(super) fn silent_connections(world: &dyn World) -> Vec<SilentConnection> {

@@ -115,7 +115,7 @@ pub(super) fn answered(invocation: Invocation) -> Completed {
         failure: None,
         reply: None,
         is_success: true,
-        is_mismatch: false,
+        mismatch: None,
         malformed: None,
         result: SampleResult::Ok,
         timeout: Duration::from_secs(1),

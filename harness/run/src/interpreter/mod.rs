@@ -11,7 +11,7 @@
 //!   `services` get observations and the time, and see no world. `user_tests` sees the run through a narrow
 //!   trait.
 //! - *Procedures* are functions over `engine/interface.rs`: they invoke, inject, heal and wait. These are
-//!   `health`, [`scenarios`] and [`shell`].
+//!   `rehearsal`, `health`, [`scenarios`] and [`shell`].
 //!
 //! `recovery` explains how a trial's recovery is decided.
 
@@ -31,6 +31,7 @@ mod observation;
 mod measure;
 mod record;
 
+mod rehearsal;
 mod health;
 pub mod scenarios;
 pub mod shell;
@@ -72,9 +73,9 @@ pub enum InterpreterError {
     /// a request and its result.
     #[error("{0}")]
     NoService(String),
-    /// A read before the first write has not shown the initial state. The text has the read and advice.
+    /// The system cannot be tested as it is set up, as when it has old data. The text has a request and advice.
     #[error("{0}")]
-    OldData(String),
+    Refused(String),
     /// A reply exceeds a limit of the harness. The history up to that reply is still checked.
     #[error("{0}")]
     BeyondLimit(String),

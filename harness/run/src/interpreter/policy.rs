@@ -27,6 +27,11 @@ pub(crate) struct Policy<'a> {
     pub(crate) has_lasting_cluster: bool,
     /// How the user gets rid of old data. `None` if there can be none, or if the initial state is unknown.
     pub(crate) old_data_advice: Option<&'static str>,
+    /// Whether each read that looks for old data must succeed. A shell also starts without that, and Maelstrom
+    /// accepts any error for a key that does not exist.
+    pub(crate) needs_first_reads: bool,
+    /// Whether a request that never works may be a mistake in a file of the user's.
+    pub(crate) may_blame_file: bool,
     /// Whether Kubernetes restarts the nodes, which can take minutes.
     pub(crate) awaits_kubelet: bool,
     /// Whether the user's commands may change the membership. A stuck change can then be their fault.
@@ -78,6 +83,8 @@ impl Policy<'_> {
             lists_trials: kind.is_program(),
             has_lasting_cluster: plan.is_exclusive(),
             old_data_advice: old_data_advice(plan),
+            needs_first_reads: !is_by_hand && !plan.system.speaks_maelstrom(),
+            may_blame_file: plan.system.declared.describes_requests,
             awaits_kubelet: plan.system.declared.has_pods,
             has_membership_commands: kind.is_black_box(),
             throttles_final_reads: kind.is_program(),

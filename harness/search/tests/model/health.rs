@@ -171,10 +171,10 @@ fn errors_that_grow_while_the_baseline_waits_are_not_valid() {
 }
 
 #[test]
-fn a_program_that_never_accepts_a_write_has_not_recovered() {
+fn a_program_that_never_accepts_a_write_gets_no_verdict() {
     run(Layout::Single, NO_FAULTS, |request| request.is_write.then_some(Answer::Abort("read only")))
         .has_status(Status::Unknown)
-        .shows("no write has ever succeeded");
+        .shows("no `write` succeeded");
 }
 
 #[test]

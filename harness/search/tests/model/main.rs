@@ -28,6 +28,7 @@ mod property;
 mod limits;
 mod rules;
 mod budget;
+mod rehearsal;
 mod health;
 mod suspicions;
 mod backlog;

@@ -7,6 +7,7 @@ use rashomon_adapters::ClientProtocol;
 use rashomon_user_text::fields::{Field, ProgramError, Table};
 
 use super::Folder;
+use super::roles::Role;
 
 /// The tables of a system file and of its bases, before they are merged. A built-in base is not among them.
 pub(super) struct Written {
@@ -38,6 +39,19 @@ impl Written {
         };
         let is_in_file = |field: &Field| contains(self.tables[0].clone(), &field.error(""));
         Ok(!self.is_built_in && fields.iter().any(is_in_file))
+    }
+
+    /// Whether the user's file leaves the number of its nodes to the default.
+    pub(super) fn lacks_size(&self, mut merged: Table, roles: &[Role]) -> bool {
+        let Some(Ok(node)) = merged.take("node").map(|node| node.table("")) else { return false };
+        let has_size = merged.has("nodes") || node.has("count") || roles[0].launch.process().is_none();
+        !self.is_built_in && !has_size
+    }
+
+    /// Whether the user's file stands between the requests and the program. Otherwise the program gets each
+    /// request unchanged, or the file is ours.
+    pub(super) fn describes_requests(&self, client: &ClientProtocol) -> bool {
+        !self.is_built_in && matches!(client, ClientProtocol::Adapter(_) | ClientProtocol::Command(_))
     }
 
     /// Whether the file defines the request `delete`, or chooses a client that has it built in. Of a client

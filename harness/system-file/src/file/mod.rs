@@ -123,6 +123,8 @@ fn parse_variant(
         installation: Installation::read(missing, file.take("version"), file.read("install", public)?)?,
         nodes: roles.iter().map(|role| role.count).sum(),
         workloads: workloads.iter().map(|workload| workload.name.to_owned()).collect(),
+        lacks_size: written.lacks_size(merged.clone(), &roles),
+        describes_requests: written.describes_requests(&client),
         lists_workloads: written.lists_workloads(merged.clone())?,
         defines_delete: written.defines_delete(merged, &client)
             && !custom.iter().any(|own| own.redefines(&RequestExample::DELETE)),

@@ -269,6 +269,10 @@ pub enum Ended {
     Shell,
     /// Every node had crashed, or was ended by the harness.
     Crashed,
+    /// A step of the rehearsal never worked, and the run is `unknown` at best.
+    Unrehearsed,
+    /// Too many requests or health checks failed without a fault, and the run is `unknown` at best.
+    TooManyErrors,
     /// The run was interrupted, and is `unknown` at best.
     Interrupted,
     /// Stalls had used up the time of the run, and it is `unknown` at best.
@@ -280,6 +284,11 @@ pub enum Ended {
 }
 
 impl Ended {
+    /// Whether the system worked too badly for any fault to prove something.
+    pub fn is_before_faults(self) -> bool {
+        matches!(self, Ended::Unrehearsed | Ended::TooManyErrors)
+    }
+
     /// Whether something other than the plan or the system has ended the run.
     pub fn is_aborted(self) -> bool {
         matches!(self, Ended::Interrupted | Ended::Stalled | Ended::Failed)
@@ -296,6 +305,8 @@ impl std::fmt::Display for Ended {
             Ended::Complete => "workload complete",
             Ended::Shell => "end of the shell's commands",
             Ended::Crashed => "every node was down",
+            Ended::Unrehearsed => "ended by a failed rehearsal",
+            Ended::TooManyErrors => "ended by errors without a fault",
             Ended::Interrupted => "interrupted",
             Ended::Stalled => "ended by stalls of the machine",
             Ended::Failed => "the harness failed",

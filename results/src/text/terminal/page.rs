@@ -70,13 +70,15 @@ impl Page {
         lines.into_iter().map(|line| " ".repeat(indent) + &line).collect()
     }
 
-    /// Adds a list item with a hanging indent.
+    /// Adds a list item with a hanging indent. Any lines after the first are evidence, and keep their form.
     pub(super) fn bullet(&mut self, mark: &str, text: &str) {
+        let (text, evidence) = text.split_once('\n').unwrap_or((text, ""));
         let mut lines = self.wrapped(text, 2 + mark.len());
         if let Some(first) = lines.first_mut() {
             *first = format!("  {mark}{}", first.trim_start());
         }
         self.lines.extend(lines);
+        self.lines.extend(evidence.lines().map(|line| format!("  {line}")));
     }
 
     /// The verdict, and the text beside it.

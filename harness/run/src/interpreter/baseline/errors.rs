@@ -15,12 +15,16 @@ use crate::interpreter::Completed;
 pub(super) struct Errors {
     declared: Expectation,
     /// The declared share, unless the start has ended with clearly more errors. The verdict is then at best
-    /// unknown, and the run allows as many, to go on looking for violations.
+    /// unknown, and the checks that remain allow as many.
     pub(super) expected: Expectation,
     /// The rounds that begin after this deadline stand. `None` once the start is over.
     start: Option<Deadline>,
     restarts: u32,
     requests: Requests,
+    /// The requests of the rounds that were discarded.
+    discarded: Tally,
+    /// Whether too many errors have lasted from the start to the last round.
+    are_lasting: bool,
     health: BTreeMap<NodeId, HealthChecks>,
 }
 
@@ -60,8 +64,9 @@ impl Evidence {
 
     /// Accepts these results if they rule out a valid verdict. Returns the share that the run must then
     /// allow.
-    fn accept(&mut self, results: Tally, declared: Expectation) -> Expectation {
-        self.is_accepted = declared.is_exceeded_by(results, 1.0) || self.blames_stalls(results, declared);
+    fn accept(&mut self, results: Tally, declared: Expectation, are_lasting: bool) -> Expectation {
+        self.is_accepted =
+            are_lasting || declared.is_exceeded_by(results, 1.0) || self.blames_stalls(results, declared);
         if self.is_accepted { declared.allowing(results) } else { declared }
     }
 }
@@ -80,6 +85,8 @@ impl Errors {
             start: None,
             restarts: 0,
             requests: Requests::default(),
+            discarded: Tally::default(),
+            are_lasting: false,
             health: BTreeMap::new(),
         }
     }
@@ -145,10 +152,15 @@ impl Errors {
         if is_healthy || self.start.as_ref().is_none_or(|deadline| deadline.has_passed(began)) {
             self.start = None;
             let results = self.of_requests();
-            self.expected = self.expected.max(self.requests.evidence.accept(results, self.declared));
+            let is_too_high = |results: Tally| results.share() > self.declared.limit();
+            self.are_lasting = is_too_high(results) && is_too_high(self.discarded);
+            let allowed = self.requests.evidence.accept(results, self.declared, self.are_lasting);
+            self.expected = self.expected.max(allowed);
             return Review::Stands;
         }
         self.restarts += 1;
+        self.discarded.total += self.of_requests().total;
+        self.discarded.errors += self.of_requests().errors;
         self.requests = Requests { began: now, ..Requests::default() };
         self.health.clear();
         Review::BeginsAgain
@@ -174,12 +186,19 @@ impl Errors {
             return None;
         }
         if is_late || self.declared.admits(*results) {
-            self.expected = self.expected.max(evidence.accept(*results, self.declared));
+            self.expected = self.expected.max(evidence.accept(*results, self.declared, false));
             return Some(Review::Stands);
         }
         // The last error stays, so that the next window must be whole too.
         (*results, evidence.has_stalled) = (Tally::default(), false);
         Some(Review::BeginsAgain)
+    }
+
+    /// Whether the errors rule out a valid verdict, and no stall explains them.
+    pub(super) fn are_too_many(&self) -> bool {
+        let mut evidence =
+            self.health.values().map(|checks| &checks.evidence).chain([&self.requests.evidence]);
+        evidence.any(|evidence| evidence.is_accepted && !evidence.has_stalled)
     }
 
     /// Whether stalls may be the reason for too many errors.
@@ -200,6 +219,7 @@ impl Errors {
 
     pub(super) fn store(&self, record: &mut Record) {
         record.baseline = self.of_requests();
+        record.has_lasting_errors = self.are_lasting;
         record.baseline_timeouts = self.requests.timeouts;
         record.baseline_error =
             self.requests.evidence.last_error.clone().filter(|_| record.baseline.errors > 0);

@@ -34,6 +34,10 @@ pub(crate) struct Baseline {
     pub(super) warm_up_timeout: Duration,
     /// When the cluster last started from empty folders.
     pub(super) first_start: Time,
+    /// The number of the rehearsal's steps that have worked.
+    pub(super) rehearsed_steps: usize,
+    /// Whether a wrong system file may explain the anomalies of checkers, since no rehearsal has passed.
+    pub(super) is_file_unproven: bool,
     pub(super) writes: Writes,
     pub(super) selectors: Selectors,
     /// For each node, whether a final read that is sent to it may be served by another node.
@@ -66,6 +70,8 @@ impl Baseline {
             recovery_timeout,
             warm_up_timeout,
             first_start: Time::ZERO,
+            rehearsed_steps: 0,
+            is_file_unproven: false,
             writes: Writes::new(kind.is_black_box()),
             selectors: Selectors::default(),
             fallbacks: BTreeMap::new(),
@@ -136,6 +142,11 @@ impl Baseline {
         self.is_provisional() && self.errors.as_ref().is_some_and(Errors::is_suspicious)
     }
 
+    /// Whether the errors without a fault rule out a valid verdict, and no fault has begun yet.
+    pub(super) fn has_too_many_errors(&self) -> bool {
+        self.is_open && self.errors.as_ref().is_some_and(Errors::are_too_many)
+    }
+
     /// Whether the baseline has enough requests, and no errors of the start.
     pub(super) fn is_complete(&self) -> bool {
         self.requests >= WINDOW && !self.is_provisional()
@@ -161,6 +172,7 @@ impl Baseline {
     /// Adds the errors of the baseline to the facts.
     pub(super) fn store(&self, record: &mut Record) {
         self.errors.iter().for_each(|errors| errors.store(record));
+        record.is_file_unproven = self.is_file_unproven;
     }
 
     /// Whether the baseline of a program has ended, and has any request.

@@ -12,6 +12,7 @@ use rashomon_workloads::Workload;
 use super::pool::Open;
 
 /// An operation that has ended.
+#[derive(Clone)]
 pub(crate) struct Completed {
     pub(crate) open: Open,
     pub(crate) op: Op,
@@ -24,8 +25,8 @@ pub(crate) struct Completed {
     /// Whether the operation did what it asked for. A compare-and-set that found another value is `ok` in the
     /// history, but is no success.
     pub(crate) is_success: bool,
-    /// Whether a node has refused the operation because its precondition did not hold.
-    pub(crate) is_mismatch: bool,
+    /// What a node has answered, if it has refused the operation because its precondition did not hold.
+    pub(crate) mismatch: Option<String>,
     /// What is wrong with the reply, if it is malformed.
     pub(crate) malformed: Option<String>,
     /// How the operation counts in a recovery check: `Ok` if a healthy system may end it in this way.
@@ -99,7 +100,7 @@ pub(crate) fn decode_values(plan: &Plan, outcome: &mut Outcome) -> bool {
 
 /// Parses the strings in a program's reply if only that makes it fit, as with `"3"` for 3. The built-in
 /// protocols have done so already, so client programs are treated alike.
-pub(crate) fn parse_strings(workload: &dyn Workload, invocation: &Invocation, outcome: &mut Outcome) {
+pub(super) fn parse_strings(workload: &dyn Workload, invocation: &Invocation, outcome: &mut Outcome) {
     if let Outcome::Ok(_, reply) = outcome
         && workload.response(invocation, reply).is_err()
     {

@@ -18,11 +18,11 @@ use rashomon_core::generator::{Generator, GeneratorContext, Invocation, Next, St
 use rashomon_core::rpc::Body;
 use rashomon_core::{ActiveClock, NodeId, Rng, Roles, Stalls, Time};
 use rashomon_plan::{Plan, SystemKind};
-use rashomon_workloads::{Backlog, Workload};
+use rashomon_workloads::{Backlog, Rehearsal, Step, Workload};
 
 use super::TICK;
 use backoff::Backoff;
-pub(crate) use completion::{Completed, decode_values, op, parse_strings};
+pub(crate) use completion::{Completed, decode_values, op};
 use mixer::Mixer;
 pub(crate) use mixer::Situation;
 use pool::ClientPool;
@@ -204,6 +204,11 @@ impl<'a> Clients<'a> {
     /// A new write to the data of an earlier one, if the workload has one.
     pub(crate) fn write_again(&mut self, earlier: &Invocation) -> Option<Invocation> {
         self.generator.inner_mut().write_again(earlier, &mut self.rng)
+    }
+
+    /// The next step of a rehearsal, if the workload has one.
+    pub(crate) fn next_rehearsed(&mut self, rehearsal: &Rehearsal) -> Option<Step> {
+        self.generator.inner_mut().rehearse(rehearsal, &mut self.rng)
     }
 
     /// When the next request is due.

@@ -29,6 +29,7 @@ pub(crate) struct ClientPool {
 }
 
 /// An operation that has not ended.
+#[derive(Clone)]
 #[expect(clippy::struct_excessive_bools, reason = "each is a property of its own")]
 pub(crate) struct Open {
     pub(crate) thread: usize,

@@ -96,10 +96,11 @@ impl Clients<'_> {
         if self.plan.system.kind.is_program() {
             super::completion::parse_strings(self.workload(), &open.invocation, &mut outcome);
         }
-        let is_mismatch = matches!(outcome, Outcome::Mismatch(..));
+        let mismatch = if let Outcome::Mismatch(_, text) = &outcome { Some(text.clone()) } else { None };
         // A custom workload may forbid all further writes, so a refused write counts as a success in the
         // final check.
-        let is_refused = is_mismatch && self.load.is_unrecorded && self.plan.custom_workload().is_some();
+        let is_refused =
+            mismatch.is_some() && self.load.is_unrecorded && self.plan.custom_workload().is_some();
         let is_success = matches!(outcome, Outcome::Ok(..)) || is_refused;
         let (answered, failure) = match &outcome {
             Outcome::Ok(node, _) | Outcome::Mismatch(node, _) => (Some(*node), None),
@@ -133,7 +134,7 @@ impl Clients<'_> {
             failure,
             reply: None,
             is_success,
-            is_mismatch,
+            mismatch,
             malformed,
             result,
             timeout,
@@ -195,11 +196,9 @@ impl Clients<'_> {
             samples.push((signal, if is_passed_on { SampleResult::Error } else { result }));
         }
         if open.is_write {
-            // A failed compare-and-set usually counts as an executed write, since a lock may stay taken for
-            // long. Only the last check, which tries new keys, needs a real success. A refusal counts for a
-            // custom workload, whose rules may forbid all further writes.
+            // A refusal is no write. Only the rules of a custom workload may forbid all further writes.
             let is_executed = is_success
-                || answered.is_some() && !self.load.is_unrecorded
+                || answered.is_some() && self.plan.custom_workload().is_some()
                 || completed.failure == Some(ReasonKind::Declined) && self.plan.has_custom_rules();
             let is_declined = result == SampleResult::Ok && !is_executed;
             samples.push((Signal::Writes, if is_declined { SampleResult::Declined } else { result }));

@@ -150,6 +150,7 @@ impl Interpreter<'_> {
             self.observe_event(op.time, node, &ack);
         }
         self.baseline.writes.observe(completed);
+        self.recovery.recent_writes.observe(completed, !self.faults.active.is_empty());
         if let Some(incident) = reappearance(self) {
             self.reporter.incident_once(op.time, incident);
         }
@@ -224,7 +225,7 @@ impl Interpreter<'_> {
     }
 
     /// Records that a reply to this operation fits the system file.
-    pub(crate) fn record_match(&mut self, f: &str, has_result: bool) {
+    fn record_match(&mut self, f: &str, has_result: bool) {
         for failure in self.baseline.selectors.record_match(f, has_result) {
             self.fail("replies", failure);
         }
@@ -256,12 +257,6 @@ impl Interpreter<'_> {
         self.report_malformed(&open.invocation, failure, may_be_missing)
     }
 
-    /// Reports a malformed reply to a read before the first write, which the history does not have.
-    pub(crate) fn report_first_reply(&mut self, node: NodeId, read: &Invocation, reason: &str) -> Fallible {
-        let failure = self.wrong_reply("malformed-reply", &node.to_string(), read, reason);
-        self.report_malformed(read, failure, true)
-    }
-
     fn wrong_reply(&self, anomaly: &str, node: &str, asked: &Invocation, reason: &str) -> Failure {
         let text = format!("{node} claimed that `{}` succeeded, but {reason}", asked.f);
         let mut failure = Failure::new(Class::MalformedReply, anomaly, &text);
@@ -271,13 +266,13 @@ impl Interpreter<'_> {
 
     /// Reports a malformed reply now, or once it is clear that the system file is not the cause.
     fn report_malformed(&mut self, asked: &Invocation, failure: Failure, may_be_missing: bool) -> Fallible {
-        if !has_selectors(self, asked) {
-            self.fail("replies", failure);
-        } else if let Some(failure) =
-            self.baseline.selectors.record_malformed(&asked.f, failure, may_be_missing)?
-        {
-            self.fail("replies", failure);
-        }
-        Ok(())
+        let violation = if has_selectors(self, asked) {
+            self.baseline.selectors.record_malformed(&asked.f, failure, may_be_missing)
+        } else {
+            Some(failure)
+        };
+        violation.into_iter().for_each(|failure| self.fail("replies", failure));
+        // A rehearsal repeats its step, and explains a failure by itself.
+        if self.reporter.phase() == Phase::Rehearsing { Ok(()) } else { self.baseline.selectors.check() }
     }
 }

@@ -17,7 +17,7 @@ use rashomon_results::Ended;
 use rashomon_verdict::recovery::RecoveryFacts;
 use rashomon_verdict::thresholds::LONG_RECOVERY;
 use rashomon_verdict::{Failure, Incident, InjectedFault, OtherCause};
-use rashomon_workloads::Workload;
+use rashomon_workloads::{Rehearsal, Workload};
 
 use super::Interpreter;
 use crate::interpreter::baseline::Baseline;
@@ -56,7 +56,25 @@ pub(crate) fn until(is_done: impl Fn(&Interpreter<'_>) -> bool) -> impl Watcher 
     Until(is_done)
 }
 
-/// What the clients do while the membership changes.
+/// Waits for the open operation of a thread.
+struct EndOf {
+    thread: usize,
+    completed: Option<Completed>,
+}
+
+impl Watcher for EndOf {
+    fn completed(&mut self, completed: &Completed) {
+        if completed.open.thread == self.thread {
+            self.completed = Some(completed.clone());
+        }
+    }
+
+    fn is_done(&self, _run: &Interpreter<'_>) -> bool {
+        self.completed.is_some()
+    }
+}
+
+/// What the workload's clients do while a procedure waits.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Meanwhile {
     ClientsWait,
@@ -86,6 +104,32 @@ impl<'a> Interpreter<'a> {
         Ok(self.call(Request::new(thread, invocation, fallback))?)
     }
 
+    /// Sends an operation from an idle client, and waits for its end. `None` if it has ended unobserved, which
+    /// only the user's tests can cause.
+    pub(crate) fn ask(
+        &mut self,
+        thread: usize,
+        invocation: Invocation,
+        fallback: Fallback,
+        meanwhile: Meanwhile,
+    ) -> Step<Option<Completed>> {
+        let request = Request::new(thread, invocation, fallback);
+        if meanwhile == Meanwhile::ClientsWait {
+            return self.call_and_wait(request).map(Some);
+        }
+        self.call(request)?;
+        let mut end = EndOf { thread, completed: None };
+        while self.clients.pool.is_busy(thread) {
+            self.run_steps(TICK, &mut end)?;
+        }
+        Ok(end.completed)
+    }
+
+    /// The next step of a rehearsal, if the workload has one.
+    pub(crate) fn next_rehearsed(&mut self, rehearsal: &Rehearsal) -> Option<rashomon_workloads::Step> {
+        self.clients.next_rehearsed(rehearsal)
+    }
+
     /// Makes one call that is not an operation of the workload.
     pub(crate) fn request(&mut self, nodes: Vec<NodeId>, body: Body) -> Fallible<Outcome> {
         let own = self.clients.pool.new_process();
@@ -107,7 +151,7 @@ impl<'a> Interpreter<'a> {
     }
 
     /// Runs `steps` with clients that differ from the plan's. Calls of this method cannot be nested.
-    pub(crate) fn with_load(&mut self, load: Load, steps: impl FnOnce(&mut Self) -> Step) -> Step {
+    pub(crate) fn with_load<T>(&mut self, load: Load, steps: impl FnOnce(&mut Self) -> Step<T>) -> Step<T> {
         let timeouts = load.timeouts;
         if let Some(factor) = timeouts {
             scale_timeouts(self.world, factor);
@@ -379,6 +423,11 @@ impl<'a> Interpreter<'a> {
         self.reporter.incident(self.world.now(), incident);
     }
 
+    /// Records an incident that only the verdict shows.
+    pub(crate) fn silent_incident(&mut self, incident: Incident) {
+        self.reporter.silent_incident(self.world.now(), incident);
+    }
+
     pub(super) fn fail(&mut self, check: &str, failure: Failure) {
         let (reporter, run) = self.reporter_and_run();
         reporter.report(&run, check, failure);
@@ -434,6 +483,11 @@ impl<'a> Interpreter<'a> {
     /// Whether the run has shown a firm violation that no `[[known]]` entry can accept.
     pub(crate) fn has_violation(&self) -> bool {
         self.reporter.observer.has_violation()
+    }
+
+    /// Whether a violation or a node that stays down has decided the run, so that no warm-up is needed any more.
+    pub(crate) fn cannot_be_tested(&self) -> bool {
+        self.has_violation() || !self.crashed().is_empty()
     }
 
     /// The first operation of each anomaly in the history so far that a later read may undo.
@@ -502,12 +556,7 @@ impl<'a> Interpreter<'a> {
         self.reporter.crashed()
     }
 
-    /// Whether an exit, a missed deadline or a failed recovery rules out a valid verdict.
-    pub(crate) fn has_failed(&self) -> bool {
-        self.reporter.has_failed()
-    }
-
-    /// Whether the run [has failed](Self::has_failed), or any check has a result.
+    /// Whether any check has a result, or anything else has failed.
     pub(crate) fn has_result(&self) -> bool {
         self.reporter.has_result()
     }

@@ -61,10 +61,11 @@ impl Interpreter<'_> {
         }
     }
 
-    /// Runs the loop for `duration` within a recovery check.
-    pub(super) fn run_steps(&mut self, duration: Duration) -> Step {
+    /// Runs the loop for `duration`, or until the watcher is done. It begins no recovery check, so it can be
+    /// part of one.
+    pub(crate) fn run_steps(&mut self, duration: Duration, watcher: &mut dyn Watcher) -> Step {
         let end = self.deadline(self.now(), duration);
-        while self.step(&end, &mut ())?.is_continue() {}
+        while self.step(&end, watcher)?.is_continue() {}
         Ok(())
     }
 
@@ -76,6 +77,10 @@ impl Interpreter<'_> {
         self.pace_timed_faults();
         if self.reporter.observer.has_violation() {
             return Err(Halt::Ended(Ended::Violation));
+        }
+        // A measurement is still of use with errors.
+        if self.baseline.has_too_many_errors() && self.plan.measure.is_none() {
+            return Err(Halt::Ended(Ended::TooManyErrors));
         }
         let now = self.world.now();
         let end = end.time();
@@ -160,7 +165,7 @@ impl Interpreter<'_> {
         if self.has_stalled_too_long() {
             Err(Halt::Ended(Ended::Stalled))
         } else if self.reporter.ended() == Ended::Budget
-            || self.reporter.phase() == Phase::WarmingUp && self.is_over_budget()
+            || self.reporter.phase() <= Phase::WarmingUp && self.is_over_budget()
         {
             Err(Halt::Ended(Ended::Budget))
         } else {

@@ -11,7 +11,7 @@ use rashomon_verdict::trials::TrialSpan;
 
 use super::Interpreter;
 use crate::budget::{SHORTEST_TRIAL, final_waits};
-use crate::interpreter::capabilities::{delivered, opened_connections};
+use crate::interpreter::capabilities::{connection_attempts, delivered, opened_connections};
 use crate::interpreter::pacing::{FinalWork, Pace};
 use crate::interpreter::{Fallible, Watcher, health};
 use crate::progress::{Event, Phase};
@@ -112,6 +112,11 @@ impl Interpreter<'_> {
             );
             self.begin_recovery(id)?;
         }
+        if let FaultCommand::Heal { id } = *command
+            && self.services.are_several()
+        {
+            self.services.observe_healing(id, self.faults.injected(), connection_attempts(self.world));
+        }
         let crashes = self.faults.active_crashes();
         if let Some(change) = self.faults.begin(command.clone(), self.world, self.history.sink())? {
             let before = self.write(change.op(change.begun))?;
@@ -127,6 +132,9 @@ impl Interpreter<'_> {
             if self.faults.active_crashes() != crashes {
                 self.clients.observe_crash(change.disruption.nodes());
             }
+        }
+        if matches!(command, FaultCommand::Inject { .. }) && self.services.are_several() {
+            self.services.count_attempts_from(connection_attempts(self.world));
         }
         self.sample_nodes();
         self.faults.breakpoints.since = self.world.now();

@@ -45,6 +45,9 @@ impl Interpreter<'_> {
         {
             self.conclude(RECOVERY_CHECK, Err(halt))?;
         }
+        if self.reporter.ended() == Ended::Unrehearsed {
+            return Ok(self.history.sink().flush()?);
+        }
         self.end_trial(false);
         self.close_baseline();
         self.recovery.stop();
@@ -376,7 +379,8 @@ impl Interpreter<'_> {
         if let (Requests::None, Some(load)) = (requests, load) {
             has_written = health::await_write(self, load)?;
         }
-        if requests != Requests::None || self.policy.always_checks_at_end {
+        let has_rehearsal = load.is_some() && self.baseline.rehearsed_steps > 0;
+        if requests != Requests::None || self.policy.always_checks_at_end || has_rehearsal {
             // Set the pace again. Otherwise the requests that became due during the final reads begin all at
             // once.
             let interval = Some(mean_interval(self.plan));

@@ -15,7 +15,9 @@ use rashomon_verdict::{DeadlineKind, Incident, Late};
 use super::Interpreter;
 use crate::interpreter::capabilities::start_health_checks;
 use crate::interpreter::clients::Request;
+use crate::interpreter::health::Waits;
 use crate::interpreter::recovery::{CheckStep, Command, EndedTimeline, POLL, Pausing, Requests, Verify};
+use crate::interpreter::rehearsal::rehearse_again;
 use crate::interpreter::user_tests::Suite;
 use crate::interpreter::{Completed, Fallible, Halt, Report, Step, TICK, health};
 
@@ -95,7 +97,7 @@ impl Interpreter<'_> {
             if end.has_passed(self.now()) {
                 self.clients.mixer.errors.give_up();
             }
-            self.run_steps(POLL)?;
+            self.run_steps(POLL, &mut ())?;
         }
         Ok(())
     }
@@ -107,7 +109,7 @@ impl Interpreter<'_> {
         while !end.has_passed(self.now())
             && self.clients.backlog().is_some_and(|backlog| backlog.len() < REFILL)
         {
-            self.run_steps(POLL)?;
+            self.run_steps(POLL, &mut ())?;
         }
         Ok(())
     }
@@ -127,12 +129,17 @@ impl Interpreter<'_> {
         if self.faults.is_stopped() || self.measurement.is_running() {
             return Ok(());
         }
-        if self.may_know_loss() {
-            if self.has_waited_for_data() && !self.faults.has_none_left() {
-                health::read_every_key(self)?;
+        let writes = self.recovery.recent_writes.take();
+        if has_passed {
+            // Data that may be missing for good would cost the whole wait after each trial.
+            let may_stay_missing = self.may_be_known(None) || self.plan.may_lose_writes();
+            let waits = Waits { for_writes: !may_stay_missing, for_anomalies: !self.may_know_loss() };
+            if !health::read_back(self, &writes, waits)? {
+                self.end_trials_for_missing_work();
             }
-        } else if has_passed && !health::clear_provisional_anomalies(self)? {
-            self.end_trials_for_missing_work();
+        }
+        if self.may_know_loss() && self.has_waited_for_data() && !self.faults.has_none_left() {
+            health::read_every_key(self)?;
         }
         Ok(())
     }
@@ -189,7 +196,9 @@ impl Interpreter<'_> {
     fn execute(&mut self, commands: Vec<Command>) -> Step {
         for command in commands {
             match command {
-                Command::Wait(duration) => self.run_steps(duration)?,
+                Command::Wait(duration) => self.run_steps(duration, &mut ())?,
+                Command::Rehearse if self.is_rehearsal_due() => rehearse_again(self)?,
+                Command::Rehearse => {}
                 Command::Send(request) => self.call(request)?,
                 Command::Ask(request) => {
                     let completed = self.call_and_wait(request)?;
@@ -210,6 +219,32 @@ impl Interpreter<'_> {
             }
         }
         Ok(())
+    }
+
+    /// Whether the current check repeats the rehearsal: after a fault, and at the end of the run. That needs
+    /// clients that may write, and a load that need not be even.
+    fn is_rehearsal_due(&self) -> bool {
+        let has_load = self.recovery.timeline().is_some_and(|own| own.series(&Signal::Requests).is_some());
+        let is_after_fault = self.recovery.is_after_first_fault() && has_load;
+        (is_after_fault || self.clients.is_unrecorded())
+            && self.baseline.rehearsed_steps > 0
+            && !self.clients.is_exhausted()
+            && !self.measurement.is_running()
+    }
+
+    /// Whether the samples of a recovery are being taken, and have not shown a failure.
+    pub(crate) fn is_recovery_open(&self) -> bool {
+        self.recovery.timeline().is_some()
+    }
+
+    /// Whether a request of the workload has just been slow.
+    pub(crate) fn is_busy_with_load(&self) -> bool {
+        self.recovery.is_busy_with_load(self.now())
+    }
+
+    /// Passes a step of the rehearsal to the recovery. `problem` says how it has not worked.
+    pub(crate) fn sample_rehearsal(&mut self, completed: &Completed, problem: Option<String>) {
+        self.recovery.observe_step(completed, problem);
     }
 
     pub(super) fn call_and_wait(&mut self, request: Request) -> Step<Completed> {

@@ -12,7 +12,7 @@ use rashomon_verdict::thresholds::{MAX_BASELINE_TIME, SAMPLING_TIME};
 use super::Interpreter;
 use crate::interpreter::capabilities::start_health_checks;
 use crate::interpreter::faults::first_start::FirstStarts;
-use crate::interpreter::{Halt, InterpreterError, Step, health, recovery, until};
+use crate::interpreter::{Halt, InterpreterError, Step, health, recovery, rehearsal, until};
 use crate::progress::Phase;
 
 /// Polling interval while nodes start.
@@ -22,9 +22,9 @@ impl Interpreter<'_> {
     pub(super) fn warm_up(&mut self) -> Step {
         self.reporter.enter(Phase::WarmingUp);
         if self.policy.is_by_hand {
-            health::check_empty(self)?;
-            self.observation.trust_one_write();
             health::await_first_read(self)?;
+            rehearsal::check_empty(self)?;
+            self.observation.trust_one_write();
             self.baseline.writes.is_tried = true;
         } else if self.policy.warms_up {
             self.start_service()?;
@@ -45,7 +45,7 @@ impl Interpreter<'_> {
     /// Injects the crashes of the first start, sets the cluster up, and waits until it serves.
     fn start_service(&mut self) -> Step {
         if !self.plan.crashes_in_first_start() {
-            return health::await_first_write(self);
+            return self.rehearse();
         }
         let first_crash = self.world.now();
         let result = self.start_service_with_crashes();
@@ -76,7 +76,18 @@ impl Interpreter<'_> {
             WorldError::Node { .. } => InterpreterError::NoService(error.to_string()),
             other => other.into(),
         })?;
-        health::await_first_write(self)
+        self.rehearse()
+    }
+
+    /// Waits until the cluster serves, and finds out which requests work.
+    fn rehearse(&mut self) -> Step {
+        self.reporter.enter(Phase::Rehearsing);
+        self.baseline.is_file_unproven = self.policy.may_blame_file;
+        self.clients.use_planned_rate();
+        self.baseline.rehearsed_steps = rehearsal::rehearse_first(self)?;
+        self.baseline.is_file_unproven &= self.cannot_be_tested();
+        self.reporter.enter(Phase::WarmingUp);
+        if self.baseline.rehearsed_steps == 0 { health::await_first_write(self) } else { Ok(()) }
     }
 
     /// Repeats the first start of the cluster, each time with a crash at another point. Returns whether the

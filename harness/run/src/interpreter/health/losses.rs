@@ -7,21 +7,23 @@
 use std::time::Duration;
 
 use rashomon_core::generator::Invocation;
-use rashomon_core::{Op, Time};
+use rashomon_core::{Kind, Op, Phase, Time, Value};
 use rashomon_verdict::Incident;
 use rashomon_verdict::recovery::limits;
 use rashomon_verdict::thresholds::MIN_LAG;
 use rashomon_workloads::Absence;
 
-use crate::interpreter::{Interpreter, Report, Step, serving};
+use crate::interpreter::{Completed, Interpreter, Meanwhile, Report, Step, serving};
 
 /// The bounds of the pause between two reads of missing data. It grows with the length of the wait, since
 /// each read of a set adds all its elements to the history.
 const MIN_PAUSE: Duration = Duration::from_millis(100);
 const MAX_PAUSE: Duration = Duration::from_secs(1);
+/// After this long, a slow system gets no more reads of a sample of writes.
+const MAX_SAMPLE_TIME: Duration = Duration::from_secs(1);
 
 /// For how much active time data may be missing.
-fn whole_wait(run: &Interpreter<'_>) -> Duration {
+pub(crate) fn whole_wait(run: &Interpreter<'_>) -> Duration {
     limits(run.baseline().recovery_timeout, run.plan().system.settle).catch_up_timeout()
 }
 
@@ -65,24 +67,49 @@ impl Wait {
     }
 }
 
-/// Reads the keys of the [provisional](rashomon_verdict::provisional) anomalies through every node, until
-/// that has cleared them. Returns false if the wait ends first.
+/// What [`read_back`] waits for.
+#[derive(Clone, Copy)]
+pub(crate) struct Waits {
+    /// The writes of the sample that a node lacks.
+    pub(crate) for_writes: bool,
+    /// The data whose absence is a [provisional](rashomon_verdict::provisional) anomaly.
+    pub(crate) for_anomalies: bool,
+}
+
+/// Reads a sample of `writes` through every node, and repeats the reads that lack data. Returns false if the
+/// wait ends first.
 ///
-/// This follows each trial, so that a loss need not wait for the end of the budget.
-pub(crate) fn clear_provisional_anomalies(run: &mut Interpreter<'_>) -> Step<bool> {
-    let mut reads = reads_of_provisional_anomalies(run);
-    if reads.is_empty() {
-        return Ok(true);
-    }
+/// This follows each trial, so that a loss is blamed on its own fault, and need not wait for the end of the
+/// budget.
+pub(crate) fn read_back(run: &mut Interpreter<'_>, writes: &[Invocation], waits: Waits) -> Step<bool> {
     let thread = run.new_client(run.nodes()[0]);
+    let start = run.now();
+    let mut lacking = Vec::new();
+    for read in reads_of_writes(run, writes) {
+        if run.elapsed(start) >= MAX_SAMPLE_TIME {
+            break;
+        }
+        if read_through_every_node(run, thread, &read)?.is_behind && waits.for_writes {
+            lacking.push(read);
+        }
+    }
+    let provisional = |run: &Interpreter<'_>| {
+        if waits.for_anomalies { reads_of_provisional_anomalies(run) } else { Vec::new() }
+    };
+    let mut anomalies = provisional(run);
     let mut wait = Wait::default();
-    while !reads.is_empty() {
-        for read in &reads {
+    while !lacking.is_empty() || !anomalies.is_empty() {
+        for read in std::mem::take(&mut lacking) {
+            if read_through_every_node(run, thread, &read)?.is_behind {
+                lacking.push(read);
+            }
+        }
+        for read in &anomalies {
             read_through_every_node(run, thread, read)?;
         }
-        let earlier = std::mem::replace(&mut reads, reads_of_provisional_anomalies(run));
+        let earlier = std::mem::replace(&mut anomalies, provisional(run));
         // A checker lists only its first anomalies, so others may have taken their place.
-        if !reads.iter().any(|read| earlier.contains(read)) {
+        if lacking.is_empty() && !anomalies.iter().any(|read| earlier.contains(read)) {
             wait = Wait::default();
             continue;
         }
@@ -93,7 +120,28 @@ pub(crate) fn clear_provisional_anomalies(run: &mut Interpreter<'_>) -> Step<boo
         run.wait(pause)?;
     }
     run.end_client(thread);
-    Ok(reads.is_empty())
+    Ok(lacking.is_empty() && anomalies.is_empty())
+}
+
+/// The reads that would show these writes, each once. A workload without a rehearsal gets none, since nothing
+/// says what its reads should show.
+fn reads_of_writes(run: &Interpreter<'_>, writes: &[Invocation]) -> Vec<Invocation> {
+    let workload = run.workload();
+    let mut final_reads =
+        if run.baseline().rehearsed_steps > 0 { workload.final_reads() } else { return Vec::new() };
+    // Only a plain read of a key can also be sent in the middle of a run.
+    final_reads.retain(|read| {
+        workload.request(read).read_only && (read.value.is_null() || Phase::of(&read.value) == Phase::Final)
+    });
+    let mut reads = Vec::new();
+    for write in writes {
+        let of_key = || final_reads.iter().find(|read| read.key == write.key);
+        let read = workload
+            .read_back(write)
+            .or_else(|| Some(Invocation { value: Value::Null, ..of_key()?.clone() }));
+        reads.extend(read.filter(|read| !reads.contains(read)));
+    }
+    reads
 }
 
 /// Reads the keys of the final reads now. A loss that only the end of the run showed would have all later
@@ -104,7 +152,7 @@ pub(crate) fn read_every_key(run: &mut Interpreter<'_>) -> Step {
         workload.final_reads().iter().filter_map(|read| workload.read_back(read)).collect();
     let thread = run.new_client(run.nodes()[0]);
     for read in &reads {
-        if run.is_over_budget() || !read_through_every_node(run, thread, read)? {
+        if run.is_over_budget() || !read_through_every_node(run, thread, read)?.is_answered {
             break;
         }
     }
@@ -122,21 +170,26 @@ fn reads_of_provisional_anomalies(run: &Interpreter<'_>) -> Vec<Invocation> {
     reads
 }
 
-/// Returns whether each request got an answer.
-fn read_through_every_node(run: &mut Interpreter<'_>, thread: usize, read: &Invocation) -> Step<bool> {
-    let mut is_answered = true;
+/// How a read has ended at all nodes.
+struct Answers {
+    /// Whether each request got an answer.
+    is_answered: bool,
+    /// Whether any answer lacked data.
+    is_behind: bool,
+}
+
+fn read_through_every_node(run: &mut Interpreter<'_>, thread: usize, read: &Invocation) -> Step<Answers> {
+    let mut answers = Answers { is_answered: true, is_behind: false };
     for node in serving(run.roles(), &run.workload().request(read).body) {
-        let fallback = run.baseline().fallback(node);
-        run.invoke(thread, Invocation { node: Some(node), ..read.clone() }, fallback)?;
-        is_answered &= loop {
-            if let Some(completed) = run.next_completion(Time::MAX)?
-                && completed.open.thread == thread
-            {
-                break completed.answered.is_some();
-            }
-        };
+        let read = Invocation { node: Some(node), ..read.clone() };
+        let completed = run.ask(thread, read, run.baseline().fallback(node), Meanwhile::ClientsWait)?;
+        let answered = completed.filter(|completed| completed.answered.is_some());
+        answers.is_answered &= answered.is_some();
+        answers.is_behind |= answered.is_some_and(|Completed { open, op, .. }| {
+            op.kind == Kind::Ok && run.workload().is_behind(&open.invocation, &op)
+        });
     }
-    Ok(is_answered)
+    Ok(answers)
 }
 
 /// The incident if the latest read has shown data again that its node had lacked for longer than `settle`.

@@ -5,7 +5,6 @@
 //! sets the limits. A check keeps no state in the run, so it can also take place in the middle of one.
 
 pub(super) mod selectors;
-mod old_data;
 mod warm_up;
 mod reach;
 mod losses;
@@ -25,8 +24,7 @@ pub(super) use evidence::{evidence, of_operation, outage_evidence, request_line}
 pub(super) use final_reads::count_final_reads;
 #[cfg(all(test, feature = "live"))]
 pub(super) use final_reads::read_all;
-pub(super) use losses::{announce, clear_provisional_anomalies, read_every_key, reappearance};
-pub(super) use old_data::check_empty;
+pub(super) use losses::{Waits, announce, read_back, read_every_key, reappearance, whole_wait};
 pub(super) use rounds::{final_reads, read_in_rounds};
 pub(super) use warm_up::{await_first_read, await_first_write, learn_fallbacks};
 pub(super) use writes::await_write;

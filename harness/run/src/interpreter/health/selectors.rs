@@ -11,9 +11,7 @@ use rashomon_core::rpc::{MISSING, PENDING};
 use rashomon_core::{Anomaly, Outcome, ReasonKind, Value};
 use rashomon_verdict::Failure;
 
-use super::evidence::request_line;
-use super::losses::{Wait, announce};
-use crate::interpreter::{Fallible, Interpreter, InterpreterError, Step, clients, serving};
+use crate::interpreter::{Fallible, Interpreter, InterpreterError};
 
 /// The system file counts as wrong after this many deferred replies to one operation.
 const MAX_MALFORMED: usize = 5;
@@ -99,14 +97,19 @@ impl Selectors {
         f: &str,
         failure: Failure,
         may_be_missing: bool,
-    ) -> Fallible<Option<Failure>> {
+    ) -> Option<Failure> {
         let replies = self.of(f);
         if may_be_missing && replies.missing_key == MissingKey::NotSeen {
             replies.missing_key = MissingKey::Malformed(replies.deferred.len());
         }
         replies.deferred.push(failure);
-        let violation = replies.violations().pop();
-        if replies.deferred.len() >= MAX_MALFORMED { self.finish().map(|()| None) } else { Ok(violation) }
+        replies.violations().pop()
+    }
+
+    /// Fails if so many malformed replies are deferred that the file must be wrong.
+    pub(crate) fn check(&mut self) -> Fallible {
+        let is_wrong = self.0.values().any(|replies| replies.deferred.len() >= MAX_MALFORMED);
+        if is_wrong { self.finish() } else { Ok(()) }
     }
 
     /// Fails if some malformed replies are still deferred.
@@ -149,52 +152,6 @@ pub(crate) fn has_result(outcome: &Outcome) -> bool {
     !is_behind && !reply.get("value").is_some_and(is_empty)
 }
 
-/// Reads the first acknowledged write until the selectors match. These reads are not in the history.
-pub(crate) fn await_first_match(run: &mut Interpreter<'_>) -> Step {
-    let is_suitable = |read: &Invocation| {
-        run.baseline().writes.has_key(read.key.as_ref())
-            && run.workload().request(read).read_only
-            && has_selectors(run, read)
-    };
-    // The reads of a custom workload need not show its writes.
-    let reads =
-        if run.plan().custom_workload().is_some() { Vec::new() } else { run.workload().final_reads() };
-    let Some(read) = reads.into_iter().find(is_suitable) else { return Ok(()) };
-    let body = run.workload().request(&read).body;
-    let start = run.now();
-    let mut wait = Wait::default();
-    while !run.has_failed() {
-        let mut outcome = run.request(serving(run.roles(), &body), body.clone())?;
-        clients::decode_values(run.plan(), &mut outcome);
-        // Errors and malformed replies need no report here, since the operations of the workload will get
-        // them too.
-        let Outcome::Ok(_, reply) = &outcome else { break };
-        let Some(reason) = [PENDING, MISSING].iter().find_map(|name| reply.get(*name)?.as_str()) else {
-            if has_result(&outcome) && run.workload().response(&read, reply).is_ok() {
-                run.record_match(&read.f, true);
-            }
-            break;
-        };
-        let f = &read.f;
-        let Some(pause) = wait.pause(run) else {
-            if !run.has_waited_for_data() {
-                break;
-            }
-            let seconds = run.elapsed(start).as_secs();
-            let request = request_line(run, &read);
-            return Err(wrong_file(&format!(
-                "`{f}` did not show the first acknowledged write within {seconds} s, before any fault\n{request}\n\
-                 reply:   {reason}\nIf the program needs more time, raise `settle`."
-            )).into());
-        };
-        if wait.is_due_for_announcement(run) {
-            announce(run, &format!("`{f}` to show the first write ({reason})"));
-        }
-        run.wait(pause)?;
-    }
-    Ok(())
-}
-
 #[cfg(test)]
 mod tests {
     use rashomon_core::Class;
@@ -203,7 +160,7 @@ mod tests {
 
     fn malformed(selectors: &mut Selectors, may_be_missing: bool) -> Option<Failure> {
         let failure = Failure::new(Class::MalformedReply, "malformed-reply", "`value` is empty");
-        selectors.record_malformed("read", failure, may_be_missing).unwrap()
+        selectors.record_malformed("read", failure, may_be_missing)
     }
 
     #[test]

@@ -25,8 +25,8 @@ const READS: u64 = 30;
 const TRIES: usize = 3;
 const PAUSE: Duration = Duration::from_millis(250);
 
-/// Looks for old data, and then runs one operation at a time until a write succeeds. If only reads succeed,
-/// the run continues, and the verdict reports the lack of writes.
+/// Runs one operation at a time until a write succeeds. This is for a workload without a rehearsal, such as
+/// the user's own. If only reads succeed, the run continues, and the verdict reports the lack of writes.
 pub(crate) fn await_first_write(run: &mut Interpreter<'_>) -> Step {
     if let Some(program) = run.policy().system_file
         && run.plan().is_unchecked()
@@ -34,19 +34,14 @@ pub(crate) fn await_first_write(run: &mut Interpreter<'_>) -> Step {
         return if run.plan().has_clients() { super::reach::learn_reach(run, program) } else { Ok(()) };
     }
     let timeout = run.baseline().warm_up_timeout;
-    let begun = run.now();
-    let reading = super::check_empty(run)?;
-    let end = run.deadline(begun, timeout.saturating_add(reading));
+    let end = run.deadline(run.now(), timeout);
     let mut pause = MAX_PAUSE / 64;
     let mut last = String::new();
-    // The first reads may have used up the timeout, but only an operation shows the error to the user.
-    let mut has_tried = false;
     while !run.baseline().writes.has_any()
         && (run.baseline().writes.is_tried || run.successes() < READS)
         && !run.has_result()
-        && !(has_tried && end.has_passed(run.now()))
+        && !end.has_passed(run.now())
     {
-        has_tried = true;
         run.run_clients(timeout, &mut until(|run| !run.is_idle()))?;
         for Completed { open, op, .. } in await_open(run)? {
             let Some(error) = &op.error else { continue };
@@ -59,7 +54,7 @@ pub(crate) fn await_first_write(run: &mut Interpreter<'_>) -> Step {
         }
     }
     if run.successes() > 0 || run.has_result() {
-        return super::selectors::await_first_match(run);
+        return Ok(());
     }
     let tries = counted(run.invocations(), "try", "tries");
     let evidence = last.replace('\n', "\n  ");

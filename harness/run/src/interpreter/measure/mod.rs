@@ -209,8 +209,8 @@ impl Meter {
         self.observe_node(completed, workload);
         let op = &completed.op;
         // A refusal may be the only correct answer for the rest of the run, so it counts as service.
-        let is_refusal = completed.is_mismatch && plan.custom_workload().is_some();
-        let is_mismatch = completed.is_mismatch && !is_refusal;
+        let is_refusal = completed.mismatch.is_some() && plan.custom_workload().is_some();
+        let is_mismatch = completed.mismatch.is_some() && !is_refusal;
         let Some(position) = self.open.remove(&process) else { return };
         let request = &mut self.seen.requests[position];
         request.ended = Some(op.time);

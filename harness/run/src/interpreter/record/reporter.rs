@@ -151,11 +151,6 @@ impl<'a> Reporter<'a> {
         self.found.crashed.insert(node);
     }
 
-    /// Whether an exit, a missed deadline or a failed recovery rules out a valid verdict.
-    pub(crate) fn has_failed(&self) -> bool {
-        self.found.has_failed
-    }
-
     /// Whether every check so far has reached its end with evidence, and nothing else has failed.
     pub(crate) fn has_passed_all(&self) -> bool {
         !self.found.has_failed

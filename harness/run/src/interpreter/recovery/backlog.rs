@@ -50,6 +50,11 @@ impl Recovery<'_> {
         self.backlog.has_waited
     }
 
+    /// Whether a request of the workload has just been slow, so that requests of the harness must yield.
+    pub(crate) fn is_busy_with_load(&self, now: Time) -> bool {
+        now < self.backlog.yields_until
+    }
+
     /// Whether the last failed recovery was waiting for the backlog.
     pub(crate) fn has_failed_by_backlog(&self) -> bool {
         let outage = self.log.failed.last().and_then(|facts| facts.judgement.outage());

@@ -1,10 +1,10 @@
 //! A recovery check: the stages in which it asks for samples, until there is a judgement.
 //!
 //! ```text
-//! Service -> OpenRequests -> InterruptedKeys -> CatchUp -> passed
-//!                                                |    ^
-//!                                                v    |
-//!                                   StaleRead, or NewWrite -> NewWriteReads
+//! Service -> OpenRequests -> Rehearsal -> InterruptedKeys -> CatchUp -> passed
+//!                                                             |    ^
+//!                                                             v    |
+//!                                                StaleRead, or NewWrite -> NewWriteReads
 //! ```
 //!
 //! If requests, health checks or nodes fail again, `OpenRequests` and `CatchUp` return to `Service`. A failed
@@ -45,6 +45,8 @@ enum CheckStage {
     /// The requests from before this time must end. One that hangs gives its sample last, so until then the
     /// samples look too good.
     OpenRequests(Time),
+    /// Each step of the rehearsal must work again, while the clients run.
+    Rehearsal,
     /// Each key on which a fault has interrupted a write is written again.
     InterruptedKeys,
     /// The backlog drains, stale answers end, and then `verify` passes.
@@ -84,7 +86,10 @@ pub(crate) enum CheckStep {
 impl Check {
     pub(super) fn holds_clients(&self) -> bool {
         match self.stage {
-            CheckStage::Service | CheckStage::OpenRequests(_) | CheckStage::NewWrite(_) => false,
+            CheckStage::Service
+            | CheckStage::OpenRequests(_)
+            | CheckStage::Rehearsal
+            | CheckStage::NewWrite(_) => false,
             CheckStage::InterruptedKeys
             | CheckStage::CatchUp
             | CheckStage::StaleRead(_)
@@ -151,6 +156,10 @@ impl Recovery<'_> {
                 self.enter(CheckStage::CatchUp)
             }
             CheckStage::OpenRequests(_) => {
+                self.enter(CheckStage::Rehearsal);
+                vec![Command::Rehearse]
+            }
+            CheckStage::Rehearsal => {
                 if has_requests {
                     self.interrupted.begin_check(clients);
                 }
@@ -295,6 +304,7 @@ impl Recovery<'_> {
             }
             CheckStage::Service
             | CheckStage::OpenRequests(_)
+            | CheckStage::Rehearsal
             | CheckStage::CatchUp
             | CheckStage::NewWrite(_) => {
                 unreachable!("these stages await no answer")

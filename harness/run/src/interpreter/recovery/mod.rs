@@ -21,6 +21,7 @@ mod samples;
 mod check;
 mod backlog;
 mod interrupted;
+mod recent_writes;
 mod stale;
 mod log;
 
@@ -46,6 +47,7 @@ use check::Check;
 pub(super) use check::{CheckStep, Pausing, Verify};
 use interrupted::InterruptedWrites;
 use log::RecoveryLog;
+use recent_writes::RecentWrites;
 use stale::StaleReads;
 use timeline::OpenTimeline;
 pub(super) use timeline::{EndedTimeline, LastError, Requests};
@@ -61,6 +63,8 @@ pub(super) enum Command {
     Send(Request),
     /// Send this request, and pass its completion to [`Recovery::observe_answer`].
     Ask(Request),
+    /// Repeat the rehearsal, and pass its steps to [`Recovery::observe_step`].
+    Rehearse,
     /// Run `verify`, and pass its result to [`Recovery::observe_verify`].
     RunVerify,
     /// Begin the health checks that are due.
@@ -83,6 +87,7 @@ pub(super) struct Recovery<'a> {
     check: Option<Check>,
     backlog: BacklogReader,
     interrupted: InterruptedWrites,
+    pub(super) recent_writes: RecentWrites,
     stale: StaleReads,
     /// The workers whose latest exit since the latest fault was planned. Their restart is no outage, and has
     /// a deadline of its own.
@@ -163,6 +168,7 @@ impl<'a> Recovery<'a> {
             check: None,
             backlog: BacklogReader::default(),
             interrupted: InterruptedWrites::new(if kind.is_program() { plan.concurrency } else { 0 }),
+            recent_writes: RecentWrites::default(),
             stale: StaleReads::new(plan.system.settle, Time::ZERO, clock.clone()),
             recycling: BTreeSet::new(),
             unhealthy: BTreeSet::new(),
@@ -292,6 +298,7 @@ impl<'a> Recovery<'a> {
     pub(super) fn observe_injection(&mut self, id: FaultId) {
         self.backlog.observe_injection();
         self.stale.observe_injection();
+        self.recent_writes.observe_injection();
         self.recycling.clear();
         if self.period != Period::Off {
             self.period = Period::Faults;

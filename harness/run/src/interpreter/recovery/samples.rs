@@ -3,7 +3,7 @@
 use std::ops::Range;
 
 use rashomon_core::{Kind, NodeId, ProcessExit, Reason, Time};
-use rashomon_verdict::recovery::{SampleResult, Signal};
+use rashomon_verdict::recovery::{SampleResult, Signal, Tally};
 use rashomon_verdict::thresholds::WINDOW;
 
 use super::{Check, Command, Recovery, Status};
@@ -42,6 +42,16 @@ impl Recovery<'_> {
             }
             self.backlog.observe_read(completed, open, self.plan, clients);
         }
+    }
+
+    /// Adds a step of the rehearsal. `problem` says how it has not worked.
+    pub(crate) fn observe_step(&mut self, completed: &Completed, problem: Option<String>) {
+        let Some(open) = &mut self.open else { return };
+        let result = if problem.is_some() { completed.error() } else { SampleResult::Ok };
+        let mut step = completed.clone();
+        step.op.error = problem;
+        open.timeline.require(Signal::Rehearsal, Tally::default());
+        open.add_request(&Signal::Rehearsal, &step, result);
     }
 
     /// Makes the current or the next check measure the share of errors. After an error, one success of each

@@ -18,8 +18,8 @@ use rashomon_results::{Note, NoteKind, UntestedFault};
 use rashomon_verdict::starvation;
 use rashomon_verdict::{InjectedFault, Record};
 
-use super::Completed;
 use super::clients::pool::Open;
+use super::{Completed, names};
 use absence::{Absence, Source};
 use outages::Outages;
 use traffic::TestTraffic;
@@ -33,6 +33,12 @@ pub(super) struct Services<'a> {
     maybe_silent: Vec<NodeId>,
     /// The nodes that have answered a request.
     answering: BTreeSet<NodeId>,
+    /// The nodes to which a request went first.
+    asked: BTreeSet<NodeId>,
+    /// How often the sender of each link had tried to connect when the latest fault began.
+    attempts: BTreeMap<Link, u64>,
+    /// The links on which a node has tried to connect to one that was down.
+    failed_calls: BTreeSet<Link>,
     /// `None` if the verdict shows no outages.
     outages: Option<Outages>,
     absence: Absence,
@@ -50,6 +56,9 @@ impl<'a> Services<'a> {
             names: if services.len() > 1 { services } else { &[] },
             maybe_silent: if counts_packets { nodes.to_vec() } else { Vec::new() },
             answering: BTreeSet::new(),
+            asked: BTreeSet::new(),
+            attempts: BTreeMap::new(),
+            failed_calls: BTreeSet::new(),
             // The requests of the workload `recovery` may go to different services.
             outages: program.map(|_| Outages::new(plan.is_unchecked())),
             absence: Absence::new(clock),
@@ -88,7 +97,28 @@ impl<'a> Services<'a> {
         self.absence.observe_injection(id, is_alone, has_recovered);
     }
 
+    /// Takes the attempts to connect up to the fault that has just begun.
+    pub(super) fn count_attempts_from(&mut self, attempts: Vec<(Link, u64)>) {
+        self.attempts = attempts.into_iter().collect();
+    }
+
+    /// Handles a fault that is about to be healed, with the attempts to connect so far.
+    pub(super) fn observe_healing(
+        &mut self,
+        id: FaultId,
+        faults: &[InjectedFault],
+        attempts: Vec<(Link, u64)>,
+    ) {
+        let is_down =
+            |fault: &&InjectedFault| fault.id == id && fault.kind.is_outage() && !fault.kind.is_link();
+        let Some(fault) = faults.iter().rev().find(is_down) else { return };
+        let is_new = |(link, count): &(Link, u64)| self.attempts.get(link) < Some(count);
+        let new = attempts.into_iter().filter(is_new).map(|(link, _)| link);
+        self.failed_calls.extend(new.filter(|link| fault.nodes.contains(&link.to)));
+    }
+
     pub(super) fn observe_invocation(&mut self, open: &Open) {
+        self.asked.insert(open.first);
         if let Some(outages) = &mut self.outages {
             outages.sent(open);
         }
@@ -102,7 +132,7 @@ impl<'a> Services<'a> {
         faults: &[InjectedFault],
     ) {
         if let Some(outages) = &mut self.outages {
-            outages.observe(completed, completed.is_mismatch && self.plan.custom_workload().is_none());
+            outages.observe(completed, completed.mismatch.is_some() && self.plan.custom_workload().is_none());
         }
         self.answering.extend(completed.answered);
         let hidden_error = completed.open.hidden_error.as_ref().map(|reason| reason.kind);
@@ -141,18 +171,30 @@ impl<'a> Services<'a> {
 
     fn observer_of(&self, service: &str) -> Observed {
         let nodes = self.roles.nodes(service);
+        let is_hidden = |link: &Link| {
+            nodes.contains(&link.to)
+                && self.roles.of(link.from).is_some_and(|role| self.is_needed(&role.name))
+        };
+        if self.is_needed(service) {
+            Observed::ByOthers
+        } else if nodes.iter().any(|node| self.absence.has_health_check(*node)) {
+            Observed::ByOwnHealthCheck
+        } else if self.failed_calls.iter().any(is_hidden) {
+            Observed::ByCalls
+        } else {
+            Observed::No
+        }
+    }
+
+    /// Whether a request, a test or the health check of another service depends on this service.
+    fn is_needed(&self, service: &str) -> bool {
+        let nodes = self.roles.nodes(service);
         // The workload `recovery` may have left out the only request of a service.
         let is_left_out = self.plan.is_unchecked() && !nodes.iter().any(|node| self.answering.contains(node));
         let gets_requests = self.plan.has_clients()
             && !is_left_out
             && self.roles.iter().any(|(role, _)| role.name == service && role.serves != Serves::Nothing);
-        if gets_requests || self.traffic.reaches(nodes) || self.absence.is_noticed(service) {
-            Observed::ByOthers
-        } else if nodes.iter().any(|node| self.absence.has_health_check(*node)) {
-            Observed::ByOwnHealthCheck
-        } else {
-            Observed::No
-        }
+        gets_requests || self.traffic.reaches(nodes) || self.absence.is_noticed(service)
     }
 
     /// The services that get no further trials, because nothing noticed when all their nodes were down.
@@ -257,9 +299,21 @@ impl<'a> Services<'a> {
         }
     }
 
+    /// Names the nodes of a program that were sent requests, and left all of them to the others.
+    fn idle_nodes(&self) -> Option<Note> {
+        let idle: Vec<NodeId> = self.asked.difference(&self.answering).copied().collect();
+        let text = format!(
+            "{} never served a request. That is normal for a follower, and a mistake for a node that should serve",
+            names(&idle)
+        );
+        (self.plan.system.kind.is_program() && !idle.is_empty() && !self.answering.is_empty())
+            .then(|| Note::new(NoteKind::NodesDoNotServe, text))
+    }
+
     /// Records the observations of a run that ends `now`.
     pub(super) fn finish(self, now: Time, record: &mut Record) {
         record.observed = self.observed();
+        record.notes.extend(self.idle_nodes().filter(|_| record.totals.tested > Time::ZERO));
         record.notes.extend(self.advice(&record.faults, &record.stalls));
         record.outages = self.outages.unwrap_or_default().finish(now);
     }

@@ -150,6 +150,7 @@ fn a_short_run_sends_the_requests_that_must_be_refused_with_every_seed() {
 
 #[test]
 fn a_system_that_mishandles_deletes_is_not_valid() {
+    crate::register_systems();
     let has_deletes =
         |workload: &&WorkloadInfo| workload.options.iter().any(|one| one.option == MixOption::Deletes);
     for workload in all().iter().filter(has_deletes) {

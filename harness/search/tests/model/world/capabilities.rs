@@ -80,6 +80,10 @@ impl Connections for ModelWorld {
         links.filter(|link| link.to == self.cluster.database).map(|link| (link, PORT)).collect()
     }
 
+    fn attempts(&self) -> Vec<(Link, u64)> {
+        self.cluster.switch.counts().into_iter().map(|(link, counts)| (link, counts.sent)).collect()
+    }
+
     fn silent(&self) -> Vec<SilentConnection> {
         Vec::new()
     }

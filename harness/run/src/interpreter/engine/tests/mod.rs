@@ -10,7 +10,7 @@ mod programs;
 #[cfg(feature = "live")]
 mod recovery;
 
-use std::cell::Cell;
+use std::cell::{Cell, RefCell};
 use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
 use std::sync::Arc;
@@ -39,6 +39,11 @@ use crate::progress::NoObserver;
 
 const MS: Duration = Duration::from_millis(1);
 
+thread_local! {
+    /// The values that [`reply`] has stored in the current world.
+    static REGISTERS: RefCell<BTreeMap<String, Value>> = RefCell::default();
+}
+
 /// Decides how a call ends: after how long, and how. `None`: never.
 type Answer = Box<dyn FnMut(Time, &Call) -> Option<(Duration, Outcome)>>;
 
@@ -64,6 +69,7 @@ struct FakeWorld {
 
 impl FakeWorld {
     fn new(answer: impl FnMut(Time, &Call) -> Option<(Duration, Outcome)> + 'static) -> FakeWorld {
+        REGISTERS.take();
         FakeWorld {
             nodes: NodeId::first(5),
             now: Time::ZERO,
@@ -233,9 +239,12 @@ fn reply(call: &Call) -> Outcome {
     let kind = call.body["type"].as_str().unwrap();
     let mut body = Body::new();
     body.insert("type".into(), format!("{kind}_ok").into());
-    if kind == "read" {
-        body.insert("value".into(), Value::Null);
-    }
+    let key = call.body.get("key").map_or_default(Value::to_string);
+    REGISTERS.with_borrow_mut(|registers| match kind {
+        "read" => body.insert("value".into(), registers.get(&key).cloned().unwrap_or_default()),
+        "write" => registers.insert(key, call.body["value"].clone()),
+        _ => None,
+    });
     Outcome::Ok(call.nodes[0], body)
 }
 

@@ -1,6 +1,6 @@
 //! The checks of programs, against servers that are functions in a fake world.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
 use std::sync::atomic::AtomicBool;
 use std::time::Duration;
@@ -364,8 +364,11 @@ fn a_lock_may_be_refused_or_awaited_in_the_baseline_but_other_errors_count() {
     ] {
         let mut rng = Seed(1).rng();
         let plan = format!(r#""concurrency":10,{NO_FAULTS}"#);
+        let mut used = BTreeSet::new();
         let verdict = run_program("mutex", &plan, move |_, _, call| {
-            let fails = call.body["type"] == "acquire" && rng.random_bool(0.6);
+            // No other client can hold a lock at its first request.
+            let is_new = used.insert(call.body["key"].to_string());
+            let fails = call.body["type"] == "acquire" && !is_new && rng.random_bool(0.6);
             if fails { (wait, outcome.clone()) } else { (MS, reply(call, "value", Value::Null)) }
         });
         assert_verdict(&verdict, status, text);

@@ -171,7 +171,10 @@ fn missing_data_gets_settle_and_the_timeout_to_reappear_after_a_trial() {
         let loss = Loss { until: at(millis), now: Time::ZERO };
         let mut run = after_fault(observed_run(program("set", TIMEOUTS, KILLS), server(MS), loss, &[]));
         run.faults.stop();
-        assert_eq!(health::clear_provisional_anomalies(&mut run).ok(), Some(is_cleared));
+        assert_eq!(
+            health::read_back(&mut run, &[], health::Waits { for_writes: true, for_anomalies: true }).ok(),
+            Some(is_cleared)
+        );
         assert_eq!(run.has_waited_for_data(), !is_cleared);
         run.recovery.observe_injection(FaultId(1));
         assert!(!run.has_waited_for_data(), "the next fault gets a wait of its own");

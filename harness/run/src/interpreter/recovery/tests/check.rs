@@ -44,7 +44,11 @@ fn check(parts: &mut Parts, start: u64, pausing: Pausing, clients: impl Fn(&mut 
                         clients(parts, now);
                     }
                 }
-                Command::Judge | Command::CheckHealth | Command::Send(_) | Command::RunVerify => {}
+                Command::Judge
+                | Command::CheckHealth
+                | Command::Send(_)
+                | Command::Rehearse
+                | Command::RunVerify => {}
             }
             parts.judge(now);
         }
