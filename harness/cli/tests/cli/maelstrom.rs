@@ -190,12 +190,12 @@ fn a_program_that_does_not_start_is_reported_with_its_last_lines() {
 
 #[test]
 fn a_reply_beyond_our_limits_makes_the_verdict_unknown() {
-    let reply = |dest: &str, fields: &str| {
-        format!(r#"read -r line; echo '{{"src":"n0","dest":"{dest}","body":{{{fields}}}}}'"#)
+    let dest = r#"$(echo "$line" | grep -o '"c[0-9]*"' | tr -d '"')"#;
+    let reply = |fields: &str| {
+        format!(r#"read -r line; echo '{{"src":"n0","dest":"'{dest}'","body":{{{fields}}}}}'"#)
     };
     let deep = format!(r#""type":"echo_ok","in_reply_to":1,"echo":{}{}"#, "[".repeat(200), "]".repeat(200));
-    let script =
-        [&reply("c0", r#""type":"init_ok","in_reply_to":1"#), &reply("c1", &deep), "cat >&2"].join("; ");
+    let script = [&reply(r#""type":"init_ok","in_reply_to":1"#), &reply(&deep), "cat >&2"].join("; ");
     let output = rashomon("echo", Path::new("/bin/sh"), &["--node-count", "1"], &["-c", &script]);
     let verdict = String::from_utf8(output.stdout).unwrap();
     assert!(output.status.code() == Some(2) && verdict.contains("128 levels of JSON"), "{verdict}");

@@ -82,8 +82,9 @@ fn a_loss_does_not_wait_for_the_end_of_the_budget() {
         let verdict = outcome.verdict();
         let loss = verdict.findings[0].blame.as_ref().unwrap().until;
         let wait = verdict.totals.duration.since(loss);
+        // The recovery check comes first, and follows a stale answer for 10 s.
         assert!(
-            (expected..expected + seconds(10)).contains(&wait),
+            (expected..expected + seconds(20)).contains(&wait),
             "{workload:?}: {wait:?} after the loss\n{}",
             outcome.screen()
         );

@@ -104,7 +104,7 @@ pub(crate) fn read_back(run: &mut Interpreter<'_>, writes: &[Invocation], waits:
                 lacking.push(read);
             }
         }
-        for read in &anomalies {
+        for read in anomalies.iter().filter(|read| !lacking.contains(read)) {
             read_through_every_node(run, thread, read)?;
         }
         let earlier = std::mem::replace(&mut anomalies, provisional(run));

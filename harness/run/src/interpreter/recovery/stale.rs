@@ -12,6 +12,7 @@ use std::time::Duration;
 use rashomon_core::generator::Invocation;
 use rashomon_core::{ActiveClock, Deadline, Kind, Time, Value};
 use rashomon_plan::Plan;
+use rashomon_plan::secrets::redact;
 use rashomon_verdict::recovery::SampleResult;
 use rashomon_verdict::thresholds::{MIN_LAG, START_TIME};
 
@@ -117,7 +118,7 @@ impl StaleReads {
         let is_stale =
             repeated.has_reappeared && completed.op.kind == Kind::Ok && self.is_stale(completed, missed);
         completed.op.error =
-            is_stale.then(|| format!("stale answer: {:.200}", completed.op.value.to_string()));
+            is_stale.then(|| format!("stale answer: {:.200}", redact(&completed.op.value.to_string())));
         SampleResult::of(!is_stale)
     }
 
