@@ -138,7 +138,8 @@ fn a_suite_and_a_comparison_are_baselines() {
         let sweep = results.run(&format!("{SWEEP} --no-shrink --baseline suite --json")).exits(1);
         assert_eq!(each(&sweep.json::<Value>()["baseline"]["findings"], "/change"), ["still-there"]);
 
-        let comparison: Value = results.run(&format!("{COMPARISON} --baseline comparison --json")).json();
+        let again = format!("{COMPARISON} --search 0s --baseline comparison --json");
+        let comparison: Value = results.run(&again).json();
         assert!(each(&comparison["changes"], "/key").contains(&&json!("outage_ms")), "{comparison}");
         assert!(comparison["answer"].to_string().contains("Still there: raft, max-outage"), "{comparison}");
     }
