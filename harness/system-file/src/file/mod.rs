@@ -90,12 +90,7 @@ fn parse_variant(
         needs_settle: None,
     });
     let workloads = read_workloads(listed.as_ref(), own.collect(), known)?;
-    let settle = file.read("settle", Field::duration)?;
-    if let (None, Some(listed)) = (settle, &listed)
-        && let Some((name, meaning)) = workloads.iter().find_map(|one| Some((one.name, one.needs_settle?)))
-    {
-        return Err(listed.error(format!("{name} needs `settle`: {meaning}")));
-    }
+    let settle = read_settle(&mut file, listed.as_ref(), &workloads)?;
     let Client { timeout, protocol: client, place: client_place, missing, value_size } =
         Client::read(&mut file, listed.as_ref(), &workloads, &custom, known)?;
     let roles = roles::read(
@@ -167,6 +162,21 @@ fn parse_variant(
     let upgrade = file.take("upgrade-to");
     file.end()?;
     Ok((program, upgrade))
+}
+
+/// Reads `settle`, which some of the `listed` workloads need.
+fn read_settle(
+    file: &mut Table,
+    listed: Option<&Field>,
+    workloads: &[WorkloadRequests<'_>],
+) -> Result<Option<Duration>, ProgramError> {
+    let settle = file.read("settle", Field::duration)?;
+    if let (None, Some(listed)) = (settle, listed)
+        && let Some((name, meaning)) = workloads.iter().find_map(|one| Some((one.name, one.needs_settle?)))
+    {
+        return Err(listed.error(format!("{name} needs `settle`: {meaning}")));
+    }
+    Ok(settle)
 }
 
 fn durable(field: &Field) -> Result<Durable, ProgramError> {
