@@ -116,8 +116,10 @@ pub fn suggest_initial(
         && again.valid != Validity::Invalid
         && again.cause != Some(Cause::Budget)
     {
-        let result =
-            if again.valid == Validity::Valid { "the history is valid" } else { "no anomaly is found" };
+        // With another initial value, an ignored read of nil may be a violation.
+        let has_ignored_reads = again.stats.get("unrecorded").is_some_and(|reads| reads != 0);
+        let is_valid = again.valid == Validity::Valid && !has_ignored_reads;
+        let result = if is_valid { "the history is valid" } else { "no anomaly is found" };
         let hint = format!("; {result} if keys begin with {value}: see `--initial`");
         verdict.summary += &hint;
         verdict.anomalies[0].because += &hint;

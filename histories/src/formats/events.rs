@@ -223,6 +223,7 @@ fn trim(line: &[u8]) -> &[u8] {
 
 /// Statistics of a history, collected while its events are read.
 #[derive(Clone, Debug, Default)]
+#[expect(clippy::struct_excessive_bools, reason = "they are independent of each other")]
 pub struct EventCounts {
     /// The number of operations.
     pub ops: u64,

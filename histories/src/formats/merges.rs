@@ -146,7 +146,9 @@ impl TypesSeen {
                 // The lists in a cas count as whole values.
                 self.add(Role::List { is_whole: true }, Type::List);
                 self.add(Role::List { is_whole }, Type::List);
-                list.iter().for_each(|element| self.add_plain_value(element, false));
+                for element in list {
+                    self.add_plain_value(element, false);
+                }
             }
             Value::Null | Value::Bool(_) | Value::Number(_) | Value::Object(_) => {}
         }
@@ -191,18 +193,26 @@ impl Merges {
         logs(value).try_for_each(|key| self.add(Role::Log, text_of(key), Type::of_json(key)))
     }
 
-    /// Adds an op of EDN, given by a function that finds its fields. Checkers ignore the values of the
-    /// nemesis, and those of unsuccessful completions, which are often errors.
-    pub(super) fn add_edn_op<'a>(&mut self, field: impl Fn(&str) -> Option<&'a Edn>) -> Result<(), String> {
+    /// Adds the key and the value of an op of EDN. `field` finds its other fields. Checkers ignore the values of
+    /// the nemesis, and those of unsuccessful completions, which are often errors.
+    pub(super) fn add_edn_op<'a>(
+        &mut self,
+        key: &Edn,
+        mut value: &Edn,
+        field: impl Fn(&str) -> Option<&'a Edn>,
+    ) -> Result<(), String> {
+        let has_key = !matches!(key, Edn::Nil);
+        if !has_key && is_plain(value) {
+            return Ok(());
+        }
         let name = |name: &str| field(name).and_then(Edn::name);
         let is_written = name("type") == Some("invoke");
         if name("process") == Some("nemesis") || !is_written && name("type") != Some("ok") {
             return Ok(());
         }
-        if let Some(key) = field("key").filter(|key| **key != Edn::Nil) {
+        if has_key {
             self.add_key(Role::Key, key)?;
         }
-        let mut value = field("value").unwrap_or(&Edn::Nil);
         if let Edn::Tagged(tag, pair) = value
             && let Edn::Sequence(pair) = &**pair
             && let ([key, inner], TUPLE) = (pair.as_slice(), tag.as_str())
@@ -225,8 +235,10 @@ impl Merges {
     }
 
     fn add_value(&mut self, value: &Edn, is_whole: bool, is_written: bool) -> Result<(), String> {
+        if is_plain(value) {
+            return Ok(());
+        }
         match value.untagged() {
-            Edn::Nil | Edn::Bool(_) | Edn::Number(_) if !matches!(value, Edn::Tagged(..)) => return Ok(()),
             Edn::Sequence(parts) if is_micro_op(value) => return self.add_micro_op(parts, is_written),
             Edn::Sequence(micro_ops) if micro_ops.first().is_some_and(is_micro_op) => {}
             Edn::Sequence(list) | Edn::Set(list) => {
@@ -292,6 +304,11 @@ impl Merges {
             }
         }
     }
+}
+
+/// Whether nothing else is read as this value.
+fn is_plain(value: &Edn) -> bool {
+    matches!(value, Edn::Nil | Edn::Bool(_) | Edn::Number(_))
 }
 
 fn is_micro_op(value: &Edn) -> bool {

@@ -78,9 +78,9 @@ fn the_first_value_can_be_given_and_is_suggested() {
         let check = |more: &str| run(&folder, &format!("check h.edn {more}"));
         let from_null = check("").exits(1);
         let summary = check("--json").stdout;
-        assert!(summary.contains("valid if keys begin with -7: see `--initial`"), "{summary}");
+        assert!(summary.contains("no anomaly is found if keys begin with -7: see `--initial`"), "{summary}");
         assert!(from_null.stdout.contains("see `--initial`"), "{}", from_null.stdout);
-        check("--initial -7").exits(0);
+        check("--initial -7 --nil wildcard").exits(0);
     }
 }
 

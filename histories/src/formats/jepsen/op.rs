@@ -145,7 +145,7 @@ impl<'t> OpReader<'t> {
         let (key, value) = (field("key").unwrap_or(&Edn::Nil), field("value").unwrap_or(&Edn::Nil));
         value.add_to(&mut self.numbers).map_err(wrong)?;
         key.add_to(&mut LongNumbers::default()).map_err(wrong)?;
-        self.merges.add_edn_op(field).map_err(wrong)?;
+        self.merges.add_edn_op(key, value, field).map_err(wrong)?;
         let is_tuple = matches!(value, Edn::Tagged(tag, _) if tag == TUPLE);
         let mut map = Map::new();
         for (key, value) in entries {

@@ -146,7 +146,9 @@ fn entry(
         is_tuple = matches!(&value, Edn::Tagged(tag, _) if tag == TUPLE);
         map.insert(name, value);
     }
-    merges.add_edn_op(|name| map.get(name)).map_err(|reason| HistoryError::at(line, reason))?;
+    merges
+        .add_edn_op(&Edn::Nil, &map["value"], |name| map.get(name))
+        .map_err(|reason| HistoryError::at(line, reason))?;
     let map = map.into_iter().map(|(name, value)| (name.to_owned(), value.into_json())).collect();
     let mut entry = OpParser::new(Notation::Edn).entry(OpFields { map, is_tuple }, line, position)?;
     let (op, error) = (&mut entry.op, reader.rest().trim().trim_start_matches(':'));
