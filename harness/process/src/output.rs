@@ -168,7 +168,9 @@ impl PipeReader {
         // Nothing is ever sent. The channel only closes.
         let (Ok(()) | Err(RecvTimeoutError::Timeout | RecvTimeoutError::Disconnected)) =
             self.ended.recv_timeout(timeout);
-        self.last_lines.lock().unwrap_or_else(PoisonError::into_inner).iter().cloned().collect()
+        // A program may have printed a token before a login made it known.
+        let lines = self.last_lines.lock().unwrap_or_else(PoisonError::into_inner);
+        lines.iter().map(|line| secrets::redact_known(line)).collect()
     }
 
     /// The thread, which ends with the pipe.

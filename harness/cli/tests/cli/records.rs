@@ -70,6 +70,6 @@ fn a_selector_that_has_never_matched_is_a_wrong_file() {
 fn a_constant_401_is_a_wrong_file() {
     test("recovery-timeout = '1m'\nclient.http.create.post = '/create/{value}'")
         .exits(254)
-        .logs("was rejected")
+        .logs(r#"401 "who are you""#)
         .logs("who are you");
 }
