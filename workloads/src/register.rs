@@ -41,6 +41,9 @@ pub struct Register {
     has_cas: bool,
     /// The share of deletes among the changes, in percent.
     deletes: u64,
+    /// The key of the latest delete, until a read is sent to it. A write would hide that a program has
+    /// acknowledged the delete and kept the key.
+    unread_delete: Option<String>,
     /// For a program, the number of `cas` operations on keys with a known value.
     cas_count: Option<u64>,
     /// Whether keys and `from` are always integers, as in the requests of Maelstrom.
@@ -185,6 +188,7 @@ impl Register {
             may_miss: false,
             has_cas: true,
             deletes: 0,
+            unread_delete: None,
             cas_count: None,
             has_only_integers: false,
         }
@@ -240,7 +244,8 @@ impl Generator<Invocation> for Register {
         let (choice, mut is_new_key) = (self.keys.choose(context.rng), false);
         if let Some(guard) = &mut self.guard {
             if choice.is_read() {
-                key = guard.key_to_read(key, &self.keys, context.rng);
+                let deleted = self.unread_delete.take().filter(|key| self.keys.is_active(key));
+                key = deleted.unwrap_or_else(|| guard.key_to_read(key, &self.keys, context.rng));
             } else if let Some(new) = guard.key_to_write(&key, &self.keys, context.rng) {
                 (key, is_new_key) = (new, true);
             }
@@ -267,6 +272,9 @@ impl Generator<Invocation> for Register {
         let Some(key) = &op.key else { return };
         if let Some(guard) = &mut self.guard {
             guard.update(thread, op.kind, || Access::of(key.parse().map(|key| (key, op.f != "read"))));
+        }
+        if op.kind == Kind::Ok && op.f == "delete" {
+            self.unread_delete = Some(key.clone());
         }
         if let Some(latest) = &mut self.latest {
             latest.update(thread, op);
@@ -420,6 +428,26 @@ mod tests {
                 }
             })
             .collect()
+    }
+
+    #[test]
+    fn the_next_read_of_a_program_checks_its_latest_delete() {
+        let (mut register, mut rng) = (Register::new(), Seed(1).rng());
+        register.test_storage();
+        for key in ["3", "0", "4", "1"] {
+            let delete = Op::new(rashomon_core::Process::Client(0), Kind::Ok, "delete", Value::Null);
+            register.update(0, &Op { key: Some(key.to_owned()), ..delete });
+            let stalls = &rashomon_core::Stalls::NONE;
+            let mut context =
+                GeneratorContext { now: Time::ZERO, stalls, free: &[0], threads: 1, rng: &mut rng };
+            let read = loop {
+                match register.next(&mut context) {
+                    Next::Do(_, invocation) if invocation.f == "read" => break invocation,
+                    _ => {}
+                }
+            };
+            assert_eq!(read.key.as_deref(), Some(key));
+        }
     }
 
     #[test]
