@@ -31,9 +31,9 @@ impl Transcript {
         CURRENT.scope(RefCell::default(), recorded).await
     }
 
-    /// Whether the attempt has sent no request, as when its connection was refused.
-    pub fn is_empty(&self) -> bool {
-        self.messages.is_empty()
+    /// Whether the last request has got a reply. `None` if there was no request, as when the connection was refused.
+    pub fn progress(&self) -> Option<bool> {
+        self.messages.last().map(|(_, reply)| reply.is_some())
     }
 
     /// The messages without their secrets. `None` if the attempt has sent no request.

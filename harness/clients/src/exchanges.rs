@@ -16,7 +16,7 @@ pub(crate) struct Exchanges(Mutex<Option<BTreeMap<u64, LastCall>>>);
 struct LastCall {
     /// The request of the workload.
     body: Body,
-    /// The last attempt that has sent something.
+    /// The last of the attempts that have got furthest.
     transcript: Transcript,
 }
 
@@ -45,7 +45,7 @@ impl Exchanges {
         let (result, transcript) = Box::pin(Transcript::record(attempt)).await;
         if let Some(calls) = &mut *self.calls()
             && let Some(call) = calls.get_mut(&process)
-            && !transcript.is_empty()
+            && transcript.progress() >= call.transcript.progress()
         {
             call.transcript = transcript;
         }

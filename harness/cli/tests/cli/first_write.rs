@@ -100,7 +100,7 @@ fn the_data_of_the_last_run_is_a_usage_error() {
 #[test]
 fn old_data_under_a_later_key_is_found_too() {
     let setup = "cluster.setup = 'test-store get {ip}:8000 /7/5'";
-    test(setup, "--set workload.key-lifetime=10").exits(254).logs(r#""key":"7""#);
+    test(setup, "--set workload.key-lifetime=10").exits(254).logs(":8000/7\n");
 }
 
 #[test]

@@ -271,7 +271,9 @@ impl Interpreter<'_> {
         } else {
             Some(failure)
         };
-        violation.into_iter().for_each(|failure| self.fail("replies", failure));
+        if let Some(failure) = violation {
+            self.fail("replies", failure);
+        }
         // A rehearsal repeats its step, and explains a failure by itself.
         if self.reporter.phase() == Phase::Rehearsing { Ok(()) } else { self.baseline.selectors.check() }
     }

@@ -46,19 +46,23 @@ pub(crate) fn rehearse_first(run: &mut Interpreter<'_>) -> Step<usize> {
 /// Repeats the steps until all have worked, or one has had its time. Returns that step.
 fn rehearse(run: &mut Interpreter<'_>, purpose: Purpose, limit: usize) -> Step<(Passes, Option<Box<Miss>>)> {
     let mut passes = Passes::new(run, purpose, limit);
-    let mut last = None;
-    while !run.cannot_be_tested()
-        && let Round::Missed(miss) = passes.round(run)?
-    {
-        if !miss.is_repeated(run, &mut passes.retries) {
-            last = Some(miss);
+    let mut shown: Option<Box<Miss>> = None;
+    while !run.cannot_be_tested() {
+        let Round::Missed(miss) = passes.round(run)? else {
+            shown = None;
+            break;
+        };
+        let is_repeated = miss.is_repeated(run, &mut passes.retries);
+        // A `cas` whose success was misread has changed its key, so the later replies would mislead.
+        shown = shown.filter(|first| first.step == miss.step && first.may_be_misread()).or(Some(miss));
+        if !is_repeated {
             break;
         }
         passes.pause(run)?;
     }
     passes.end(run);
     run.drain(&mut ())?;
-    Ok((passes, last.filter(|_| !run.cannot_be_tested())))
+    Ok((passes, shown.filter(|_| !run.cannot_be_tested())))
 }
 
 fn describe(run: &Interpreter<'_>, miss: &Miss, passes: &Passes) -> String {

@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use rashomon_core::rpc::{MISSING, PENDING};
 use rashomon_core::{Exchange, Process, ReasonKind, Value};
 use rashomon_plan::secrets::redact;
 use rashomon_results::counted;
@@ -72,6 +73,11 @@ impl Miss {
         self.unmet_goal().is_some_and(|goal| goal.may_lag)
     }
 
+    /// Whether a node has replied, and the reply counts as a refusal or as malformed.
+    pub(super) fn may_be_misread(&self) -> bool {
+        self.unmet_goal().is_none() && self.sent.as_ref().is_some_and(|sent| sent.completed.failure.is_none())
+    }
+
     /// Whether a system that is still starting may end a request like this.
     fn may_be_start(&self, run: &Interpreter<'_>) -> bool {
         let Some(Sent { completed, exchange }) = &self.sent else { return true };
@@ -119,8 +125,10 @@ impl Miss {
         let Some(Sent { completed: Completed { op, mismatch, .. }, .. }) = &self.sent else {
             return "no client has sent it".to_owned();
         };
-        let error = op.error.as_ref().or(mismatch.as_ref());
-        error.map_or_else(|| format!("{:.200}", redact(&op.value.to_string())), |error| redact(error))
+        // The result of a record that is not complete says why.
+        let reason = [PENDING, MISSING].iter().find_map(|name| op.value.get(name)?.as_str());
+        let error = op.error.as_deref().or(mismatch.as_deref()).or(reason);
+        error.map_or_else(|| format!("{:.200}", redact(&op.value.to_string())), redact)
     }
 
     fn expected(&self) -> &str {

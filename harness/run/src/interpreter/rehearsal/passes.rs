@@ -125,7 +125,7 @@ impl Passes {
             } else {
                 self.open.push(pass);
             }
-            furthest = furthest.filter(|other| other.step > miss.step).or(Some(Box::new(miss)));
+            furthest = furthest.filter(|other| other.step >= miss.step).or(Some(Box::new(miss)));
         }
         let miss = furthest.expect("a round has a pass");
         self.retries.count += u32::from(miss.step == self.worked);
