@@ -127,9 +127,15 @@ impl KeyedWorkload for Bank {
                         .send("transfer", json!({"id": self.last_transfer, "from": 0, "to": 1, "amount": 1})),
                 )
             }
-            1 => Some(
-                rehearsal.send("read", Value::Null).shows("accounts with the transfer", Bank::shows_data),
-            ),
+            1 => {
+                let has_moved =
+                    |accounts: &Value| accounts["0"]["balance"].as_i64() < accounts["1"]["balance"].as_i64();
+                Some(
+                    rehearsal
+                        .send("read", Value::Null)
+                        .shows("less money in account 0 than in account 1", has_moved),
+                )
+            }
             _ => None,
         }
     }

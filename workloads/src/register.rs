@@ -14,7 +14,7 @@ use crate::latest::LatestWrites;
 use crate::numbers::Numbers;
 use crate::options::{self, Reads};
 use crate::overwrites::{Access, OverwriteGuard};
-use crate::rehearsal::{Rehearsal, Step};
+use crate::rehearsal::{Rehearsal, Step, has_content};
 use crate::workload::{Request, RequestExample, ValuesPerReply, Workload, WorkloadInfo, expect_type};
 
 /// The register workload.
@@ -55,6 +55,7 @@ enum Rehearsed {
     ReadNothing,
     Write,
     ReadValue,
+    Overwrite,
     Cas,
     Delete,
     ReadDeleted,
@@ -365,16 +366,18 @@ impl Workload for Register {
             reads_nothing.then_some(Rehearsed::ReadNothing),
             Some(Rehearsed::Write),
             Some(Rehearsed::ReadValue),
+            Some(Rehearsed::Overwrite),
             has_cas.then_some(Rehearsed::Cas),
             has_deletes.then_some(Rehearsed::Delete),
             has_deletes.then_some(Rehearsed::ReadDeleted),
         ];
-        // This is the value of the write, or that of the read which has shown it.
         let written = || rehearsal.result(rehearsal.done.len() - 1);
         let read = || rehearsal.send("read", Value::Null);
         Some(match steps.into_iter().flatten().nth(rehearsal.done.len())? {
             Rehearsed::ReadNothing => read(),
-            Rehearsed::Write => rehearsal.send("write", self.numbers.draw(rng)),
+            Rehearsed::Write | Rehearsed::Overwrite => rehearsal.send("write", self.numbers.draw(rng)),
+            // A cache may admit only the keys that are in demand.
+            Rehearsed::ReadValue if self.may_miss => read().shows("a hit", has_content).or_of_load(),
             Rehearsed::ReadValue if self.may_be_stale => read().returns(written()).may_lag(),
             Rehearsed::ReadValue => read().returns(written()),
             Rehearsed::Cas => rehearsal.send("cas", vec![written().clone(), self.numbers.draw(rng).into()]),

@@ -61,6 +61,8 @@ pub struct Goal {
     pub text: String,
     /// Whether the workload lets that result appear late.
     pub may_lag: bool,
+    /// Whether it is enough that an operation of the load shows it.
+    pub may_be_of_load: bool,
     /// Whether the value of a completion shows it.
     pub is_met: Box<dyn Fn(&Value) -> bool>,
 }
@@ -75,7 +77,9 @@ impl Step {
     }
 
     pub(crate) fn shows(self, text: impl Into<String>, is_met: impl Fn(&Value) -> bool + 'static) -> Step {
-        Step { goal: Some(Goal { text: text.into(), may_lag: false, is_met: Box::new(is_met) }), ..self }
+        let goal =
+            Goal { text: text.into(), may_lag: false, may_be_of_load: false, is_met: Box::new(is_met) };
+        Step { goal: Some(goal), ..self }
     }
 
     /// Requires exactly this result.
@@ -92,6 +96,11 @@ impl Step {
 
     pub(crate) fn may_lag(mut self) -> Step {
         self.goal.as_mut().expect("only a result can lag").may_lag = true;
+        self
+    }
+
+    pub(crate) fn or_of_load(mut self) -> Step {
+        self.goal.as_mut().expect("the load can only show a result").may_be_of_load = true;
         self
     }
 

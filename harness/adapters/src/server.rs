@@ -15,6 +15,7 @@ use tokio::time::{Instant, timeout_at};
 
 use crate::address::Address;
 use crate::timeout::{TimeLeft, within};
+use crate::transcript;
 
 /// Maximum number of idle connections per node that belong to no client.
 const MAX_IDLE: usize = 64;
@@ -156,7 +157,10 @@ impl<P: Protocol> Server<P> {
             None => within(time_left, self.connect(socket)).await,
         };
         // Without a connection nothing was sent, whatever the reason.
-        let Some(Ok(mut connection)) = connection else { return Attempt::Refused };
+        let Some(Ok(mut connection)) = connection else {
+            transcript::sent(|| format!("(no connection to {})", self.address.initial));
+            return Attempt::Refused;
+        };
         let result = within(time_left, self.protocol.exchange(&mut connection, request)).await;
         match result {
             Some(Ok(_)) if is_reused => self.learn(KeepAlive::Supported, generation),

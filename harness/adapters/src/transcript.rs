@@ -31,7 +31,7 @@ impl Transcript {
         CURRENT.scope(RefCell::default(), recorded).await
     }
 
-    /// Whether the last request has got a reply. `None` if there was no request, as when the connection was refused.
+    /// Whether the last request has got a reply. `None` if the attempt has tried to send none.
     pub fn progress(&self) -> Option<bool> {
         self.messages.last().map(|(_, reply)| reply.is_some())
     }

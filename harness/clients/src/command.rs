@@ -46,6 +46,8 @@ const MAX_LATE: usize = 4;
 const MAX_STARTING: usize = 2;
 /// How long a process may take to start, or to send an overdue reply, before it is killed.
 const TIMEOUT: Duration = Duration::from_secs(30);
+/// How long a probe waits for an idle process to read its request. It may first wait for its server.
+const IDLE_START: Duration = Duration::from_secs(3);
 /// The polling interval while a request waits for a client process to start.
 const PAUSE: Duration = Duration::from_millis(5);
 /// How long the last output of a process that has ended may take to arrive.
@@ -145,16 +147,24 @@ impl CommandClient {
     }
 
     /// Whether a new copy serves this request. A client may wait long for its server, so this gives up as soon
-    /// as the copy is idle. Errors are expected, and are not logged.
+    /// as the copy has read the request and is idle. Errors are expected, and are not logged.
     pub(super) async fn probe(self, request: &Body) -> bool {
         let Ok(mut process) = (CommandClient { log: "/dev/null".into(), ..self }).spawn() else {
             return false;
         };
         let mut activity = Activity::below(vec![process.child.id().cast_signed()]);
-        let mut attempt = pin!(async {
-            json_lines::send(&mut process.stdin, request).await?;
-            json_lines::receive(&mut process.stdout, &mut process.input, json_lines::number(request)).await
-        });
+        if json_lines::send(&mut process.stdin, request).await.is_err() {
+            return false;
+        }
+        let watch = Stopwatch::start();
+        while process.is_starting()
+            && watch.elapsed() < IDLE_START
+            && matches!(process.child.try_wait(), Ok(None))
+        {
+            sleep(PAUSE).await;
+        }
+        let number = json_lines::number(request);
+        let mut attempt = pin!(json_lines::receive(&mut process.stdout, &mut process.input, number));
         loop {
             match timeout(Activity::INTERVAL, &mut attempt).await {
                 Ok(Ok(attempt)) => return matches!(attempt.or_missing_key(request), Attempt::Reply(_)),

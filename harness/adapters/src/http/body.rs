@@ -121,6 +121,9 @@ impl ErrorRules {
             }),
             _ => false,
         };
+        if document["ok"] == true || document["success"] == true {
+            return None;
+        }
         let signs = document.as_object()?.iter().filter(is_sign);
         let signs: Vec<String> = signs.map(|(name, value)| format!("{name}: {value}")).collect();
         let has_value = |selector: &Selector| selector.one(&document).is_some_and(|value| !value.is_null());

@@ -61,7 +61,7 @@ fn reads_from_a_copy_that_has_stopped_following_are_invalid() {
 
 #[test]
 fn a_selector_that_never_matches_fails_the_rehearsal() {
-    test("client.http.create.id = '/key'").exits(2).prints("no `/key` in the reply").prints(r#"{"id":"#);
+    test("client.http.create.id = '/key'").exits(254).logs("no `/key` in the reply").logs(r#"{"id":"#);
     test("client.http.fetch.value = '/state'").exits(2).prints("is not an integer");
     test("client.http.fetch.eventually.'/state' = 'ok'").exits(2).prints(r#"is "done" and not "ok""#);
 }

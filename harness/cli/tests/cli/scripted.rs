@@ -53,8 +53,8 @@ impl Project {
 #[test]
 fn a_store_that_keeps_only_the_write_of_the_rehearsal_is_not_durable() {
     let echo = r#"[ -n "$kept" ] || kept=$(echo "$line" | sed -nE 's/.*"append",([0-9]+),([0-9]+).*/s|"r",\1,null|"r",\1,[\2]|/p')
-        line=$(echo "$line" | sed "$kept")
-        txn=${line#*\"txn\":}; reply="\"type\":\"txn_ok\",\"txn\":${txn%%]]*}]]""#;
+        txn=${line#*\"txn\":}; reply="\"type\":\"txn_ok\",\"txn\":${txn%%]]*}]]"
+        reply=$(echo "$reply" | sed "$kept")"#;
     let project = Project::new("workloads = ['append']\nisolation = 'read-committed'", echo);
     let (code, output) = project.run(r#""$R" test store.toml --seed 1 --full-length --json"#);
     assert!(code == Some(1) && output.contains("every node lacks it"), "{output}");

@@ -280,7 +280,7 @@ pub(crate) fn a_service_removes_a_variable_of_its_image_and_stops_at_a_real_time
 
 pub(crate) fn a_volume_is_on_a_disk_unless_two_servers_share_it() {
     let volumes = json!([{"type": "volume", "source": "data", "target": "/volume"}]);
-    for (is_job, code, text) in [(true, 1, "lost-write"), (false, 0, "shares /volume")] {
+    for (is_job, code, text) in [(true, 1, "lost-write"), (false, 2, "shares /volume")] {
         let folder =
             folder(&format!("compose = 'compose.yaml'\nroles.app.clients = true\nroles.n1.once = {is_job}"));
         let other = if is_job { "rm /volume/seed" } else { "exec test-store correct n1 0.0.0.0 . 0.0.0.0" };

@@ -219,7 +219,7 @@ fn refused_and_then_served_is_ok() {
 }
 
 #[test]
-fn the_last_exchange_is_that_of_the_last_attempt_that_was_sent() {
+fn the_last_exchange_is_that_of_the_attempt_that_got_furthest() {
     let (address, thread) = serve(vec![|mut stream, _, id| {
         send(&mut stream, &json!({"type": "error", "code": 11, "text": "later", "in_reply_to": id}));
     }]);
@@ -227,14 +227,11 @@ fn the_last_exchange_is_that_of_the_last_attempt_that_was_sent() {
     clients.call(1);
     thread.join().unwrap();
     let exchange = clients.clients.last_exchange(1).unwrap();
-    assert!(
-        exchange.request.contains(r#""key":"a b""#) && !exchange.request.contains("not sent"),
-        "{exchange:?}"
-    );
+    assert!(exchange.request.contains(r#""key":"a b""#) && exchange.reply.is_some(), "{exchange:?}");
 
     clients.call(1);
     let exchange = clients.clients.last_exchange(1).unwrap();
-    assert!(exchange.request.ends_with("(not sent)") && exchange.reply.is_none(), "{exchange:?}");
+    assert!(exchange.request.contains("no connection to 127.") && exchange.reply.is_none(), "{exchange:?}");
 }
 
 #[test]

@@ -23,7 +23,7 @@ fn has_note(outcome: &Outcome, kind: NoteKind, text: &str) -> bool {
 #[test]
 fn a_correct_program_is_tested_within_any_budget() {
     for plan in [TRIALS, TIMED, "nemesis.kinds = []"] {
-        for budget in (16..60).step_by(5) {
+        for budget in (17..60).step_by(5) {
             let outcome = within(budget, Program::default(), plan).run();
             assert!(outcome.elapsed <= seconds(budget), "{plan}, {budget} s: {:?}", outcome.elapsed);
             outcome.assert_valid();

@@ -139,9 +139,9 @@ fn other_nodes_do_not_hide_one_that_fails_only_reads_or_only_writes() {
 
 #[test]
 fn errors_that_were_as_frequent_before_the_fault_are_no_violation() {
-    // A third of all requests fail, which is too many for a valid verdict.
+    // Three of ten requests fail, which is too many for a valid verdict.
     run(Layout::Single, RESTART, |request| {
-        request.earlier_replies.is_multiple_of(3).then_some(Answer::Error("connection closed"))
+        (request.earlier_replies % 10 < 3).then_some(Answer::Error("connection closed"))
     })
     .has_status(Status::Unknown)
     .shows("failed without any fault");

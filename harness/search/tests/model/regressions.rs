@@ -6,6 +6,7 @@ use rashomon_results::Status;
 
 use crate::disturbance::Disturbance;
 use crate::draw::{script_text, step};
+use crate::oracle::Truth;
 use crate::program::{Flaw, Layout, Program, Traits, Workload, millis, seconds};
 use crate::scenario::Scenario;
 
@@ -113,8 +114,10 @@ fn a_locked_key_is_found_although_its_errors_are_rare() {
     let flaw = Some(Flaw::LockedKey);
     let program = Program { layout: Layout::Tiers, workload: Workload::Register, traits, flaw };
     let script = script_text(&[step(2, 2, "kill", "db"), step(22, 2, "kill", "api")], 27);
-    let plan = format!("seed = 92\nrate = 3\nconcurrency = 7\nmixes.recorded = []\n{script}");
-    Scenario::new(program, &plan).run().assert_invalid("slow-recovery");
+    let plan = |seed| format!("seed = {seed}\nrate = 3\nconcurrency = 7\nmixes.recorded = []\n{script}");
+    // Only a kill during a write locks a key.
+    let mut outcomes = (92..200).map(|seed| Scenario::new(program, &plan(seed)).run());
+    outcomes.find(|outcome| outcome.oracle.truth != Truth::Correct).unwrap().assert_invalid("slow-recovery");
 }
 
 #[test]

@@ -1,7 +1,7 @@
 //! The rehearsal shows what works before the first fault, and requires the same after each fault.
 
 use std::cell::{Cell, RefCell};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use rashomon_core::Class::{Liveness, Safety};
@@ -20,6 +20,8 @@ const KILLS: &str = "nemesis = { kinds = ['kill'], adaptive = true }";
 thread_local! {
     /// The data that an interceptor has stored, by key.
     static VALUES: RefCell<BTreeMap<String, i64>> = RefCell::default();
+    /// The keys that have got a write.
+    static WRITTEN: RefCell<BTreeSet<String>> = RefCell::default();
     static LAST_KEY: RefCell<String> = RefCell::default();
     /// The uptime of the node at the latest request.
     static UPTIME: Cell<Duration> = Cell::default();
@@ -27,6 +29,7 @@ thread_local! {
 
 fn run(layout: Layout, workload: Workload, plan: &str, interceptor: Interceptor) -> Outcome {
     VALUES.take();
+    WRITTEN.take();
     UPTIME.take();
     let program = Program { layout, workload, ..Program::default() };
     Scenario { interceptor: Some(interceptor), ..Scenario::new(program, plan) }.run()
@@ -34,6 +37,10 @@ fn run(layout: Layout, workload: Workload, plan: &str, interceptor: Interceptor)
 
 fn is_cas(request: &Request<'_>) -> bool {
     request.body["type"] == "cas"
+}
+
+fn is_overwrite(request: &Request<'_>) -> bool {
+    request.is_write && !WRITTEN.with_borrow_mut(|keys| keys.insert(request.body["key"].to_string()))
 }
 
 #[track_caller]
@@ -120,9 +127,44 @@ fn a_cache_needs_one_hit_among_several_keys_also_after_a_fault() {
 }
 
 #[test]
+fn a_cache_may_admit_only_the_keys_of_the_load() {
+    run(Layout::Single, Workload::Register, &format!("workload = 'cache'\n{KILLS}"), |request| {
+        Some(cache(request, is_overwrite(request)))
+    })
+    .has_status(Status::Valid);
+}
+
+#[test]
+fn a_key_must_accept_a_second_write_after_a_fault() {
+    run(Layout::Single, Workload::Register, &format!("workload = 'read-write'\n{KILLS}"), |request| {
+        (is_overwrite(request) && request.has_restarted).then_some(Answer::Conflict("it exists"))
+    })
+    .violates(Liveness, "slow-recovery");
+}
+
+#[test]
+fn a_conflict_before_the_first_write_may_be_a_slow_start() {
+    run(Layout::Single, Workload::Register, NO_FAULTS, |request| {
+        (request.is_write && request.uptime < seconds(8)).then_some(Answer::Conflict("no leader yet"))
+    })
+    .has_status(Status::Valid);
+}
+
+#[test]
+fn a_system_with_fixed_keys_gets_no_others() {
+    let plan = format!("workload-options = {{ keys = 2, key-lifetime = 1000000 }}\n{NO_FAULTS}");
+    run(Layout::Single, Workload::Set, &plan, |request| {
+        assert!(request.body["key"] == "0" || request.body["key"] == "1", "{:?}", request.body);
+        None
+    })
+    .has_status(Status::Valid)
+    .shows("there was no rehearsal");
+}
+
+#[test]
 fn a_hang_without_a_fault_is_not_an_error_of_the_start() {
     run(Layout::Single, Workload::Register, NO_FAULTS, |request| {
-        (request.earlier_replies > 60 && request.uptime < seconds(12)).then_some(Answer::Block)
+        (seconds(2)..seconds(13)).contains(&request.uptime).then_some(Answer::Block)
     })
     .has_status(Status::Unknown);
 }

@@ -27,7 +27,8 @@ const SECRET_WORDS: [&str; 17] = [
     "signature",
 ];
 /// Endings of the names of passwords, without separators. Users choose these, so they can have any form.
-const PASSWORD_NAMES: [&str; 5] = ["password", "passwd", "passphrase", "requirepass", "masterauth"];
+const PASSWORD_NAMES: [&str; 7] =
+    ["password", "passwd", "passphrase", "requirepass", "masterauth", "sshpass", "rediscliauth"];
 /// Last words of such names. They also end other words, such as `bypass`.
 const PASSWORD_WORDS: [&str; 3] = ["pass", "pw", "pwd"];
 /// Endings of the names of other credentials. A `key` alone may as well be a key of a table or of a cache.

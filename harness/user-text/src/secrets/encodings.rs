@@ -18,10 +18,16 @@ pub(super) fn escaped_forms(value: &str) -> Vec<String> {
     // A system file has two braces for one.
     let in_template = value.replace("{{", "{").replace("}}", "}");
     let lines: Vec<String> = value.lines().chain(in_command.lines()).map(str::to_owned).collect();
+    let with_backslashes = |special: &str| {
+        special.chars().fold(value.to_owned(), |text, letter| text.replace(letter, &format!("\\{letter}")))
+    };
+    // Double quotes of a shell, and single quotes of Python.
+    let in_quotes = [r#"\"$`"#, r"\'"].map(with_backslashes);
     url_forms(value)
         .into_iter()
         .chain(json_forms(value))
         .chain([in_command, decoded, in_template])
+        .chain(in_quotes)
         .chain(lines)
         .collect()
 }

@@ -14,7 +14,7 @@ use super::{MIN_LENGTH, urls};
 
 const URL: &str = "://";
 static MARKS: LazyLock<AhoCorasick> = LazyLock::new(|| {
-    let names = ["pass", "pwd", "token", "secret", "authorization", "masterauth", "bearer", "cookie"];
+    let names = ["pass", "pwd", "token", "secret", "authorization", "masterauth", "bearer", "cookie", "sig"];
     let keys = ["apikey", "api_key", "api-key", "accesskey", "access_key", "access-key", "private_key"];
     let marks = names.into_iter().chain(keys).chain([URL]);
     AhoCorasick::builder().ascii_case_insensitive(true).build(marks).expect("the words are few")
@@ -104,7 +104,8 @@ fn after_name<'a>(word: &str, rest: impl FnOnce() -> &'a str) -> Option<Credenti
         Regex::new(pattern).expect("the pattern is valid")
     });
     let name = word.trim_start_matches('-').to_lowercase();
-    if !is_credential_name(&name) && name != "bearer" || name.starts_with("no-") {
+    // A signed URL of Azure has its key in `sig`.
+    if !is_credential_name(&name) && !["bearer", "sig"].contains(&name.as_str()) || name.starts_with("no-") {
         return None;
     }
     let rest = rest();
@@ -165,6 +166,7 @@ mod tests {
             ("map[Authorization:[Bearer a.b-c] Accept:[*/*]]", "a.b-c"),
             (r#"{"log":"{\"password\":\"an apple\"}"}"#, "an apple"),
             ("sent Bearer 4eC39HqLyj", "4eC39HqLyj"),
+            ("GET /blob?sv=2&sig=4eC39HqLyj", "4eC39HqLyj"),
             ("Set-Cookie: sid=apple; Path=/\r\nnext", "sid=apple; Path=/"),
             ("X-Api-Key: 4eC39HqLyj", "4eC39HqLyj"),
             ("GET /a?access_token=4eC39HqLyj&page=2", "4eC39HqLyj"),

@@ -25,7 +25,7 @@ pub(crate) fn rehearse_again(run: &mut Interpreter<'_>) -> Step {
             None if has_waited => break,
             Some(_) | None => {}
         }
-        if passes.retries.is_due_for_message() {
+        if passes.retries.is_due_for_message(run) {
             let at_most = if miss.may_lag() { whole_wait(run) } else { run.baseline().recovery_timeout };
             run.announce_wait(&format!("`{}` to work as before the first fault", miss.operation), at_most);
         }

@@ -3,21 +3,31 @@
 //! If a step never works, either the system file or the program is wrong, and nothing shows which. The run
 //! then ends as unknown.
 
-use rashomon_results::Ended;
+use rashomon_core::generator::{Mix, MixOption};
+use rashomon_results::{Ended, Note, NoteKind};
 use rashomon_verdict::Incident;
 
 use super::miss::{Miss, tries};
-use super::old_data::{check_empty, check_free};
+use super::old_data::{check_empty, check_free, has_fixed_keys};
 use super::passes::{Passes, Purpose, Round};
-use crate::interpreter::{Halt, Interpreter, InterpreterError, Step};
+use super::size::check_size;
+use crate::interpreter::{Halt, Interpreter, InterpreterError, Report, Step};
 
 /// Checks that the system is empty, and rehearses. Returns the number of steps that have worked, which is zero
 /// if the workload has none.
 pub(crate) fn rehearse_first(run: &mut Interpreter<'_>) -> Step<usize> {
     let has_read = check_empty(run)?;
     // A workload with a user's `input` has a fixed amount of work, which must be left for the faults.
-    let limit = if run.plan().input.is_some() { 0 } else { usize::MAX };
-    let (passes, miss) = rehearse(run, Purpose::First, limit)?;
+    if run.plan().input.is_some() {
+        return Ok(0);
+    }
+    if has_fixed_keys(run.plan()) {
+        let text =
+            "there was no rehearsal, since it needs keys of its own, and `key-lifetime` allows no new ones";
+        run.report(Report::Note(Note::new(NoteKind::Advice, text.to_owned())));
+        return Ok(0);
+    }
+    let (passes, miss) = with_every_request(run, |run| rehearse(run, Purpose::First, usize::MAX))?;
     match miss {
         None => {}
         // Only the program can be wrong, so the checkers decide whether it loses writes.
@@ -26,7 +36,7 @@ pub(crate) fn rehearse_first(run: &mut Interpreter<'_>) -> Step<usize> {
             let (tries, key) = (tries(run, &passes.retries), run.policy().timeout_key);
             let evidence = miss.evidence(run) + &miss.log(run);
             let text = format!(
-                "no request succeeded before the first fault, in {tries}{key}. The last one:{evidence}"
+                "no request succeeded before the first fault, in {tries}{key}. One of them:{evidence}"
             );
             return Err(InterpreterError::NoService(text).into());
         }
@@ -43,8 +53,24 @@ pub(crate) fn rehearse_first(run: &mut Interpreter<'_>) -> Step<usize> {
     Ok(passes.worked)
 }
 
+/// Turns deletes on for `rehearse` if only a later mix would have them.
+fn with_every_request<T>(run: &mut Interpreter<'_>, rehearse: impl FnOnce(&mut Interpreter<'_>) -> T) -> T {
+    let varied = if run.plan().changes_mix() { run.plan().varied_options() } else { Vec::new() };
+    let Some(deletes) = varied.iter().find(|one| one.option == MixOption::Deletes) else {
+        return rehearse(run);
+    };
+    run.workload_mut().set_mix(Mix::default().with(MixOption::Deletes, deletes.range.1));
+    let result = rehearse(run);
+    run.workload_mut().set_mix(Mix::default().with(MixOption::Deletes, deletes.default));
+    result
+}
+
 /// Repeats the steps until all have worked, or one has had its time. Returns that step.
-fn rehearse(run: &mut Interpreter<'_>, purpose: Purpose, limit: usize) -> Step<(Passes, Option<Box<Miss>>)> {
+pub(super) fn rehearse(
+    run: &mut Interpreter<'_>,
+    purpose: Purpose,
+    limit: usize,
+) -> Step<(Passes, Option<Box<Miss>>)> {
     let mut passes = Passes::new(run, purpose, limit);
     let mut shown: Option<Box<Miss>> = None;
     while !run.cannot_be_tested() {
@@ -76,22 +102,4 @@ fn describe(run: &Interpreter<'_>, miss: &Miss, passes: &Passes) -> String {
     let cause =
         if run.policy().may_blame_file { ". Either the system file or the program is wrong" } else { "" };
     format!("{symptom}, in {tries} without any fault{cause}{}{}", miss.evidence(run), miss.log(run))
-}
-
-/// A file without a size gets three nodes. Returns an error if they are copies that know nothing of each other.
-fn check_size(run: &mut Interpreter<'_>, steps: usize) -> Step {
-    if !run.plan().is_size_assumed {
-        return Ok(());
-    }
-    let (passes, miss) = rehearse(run, Purpose::AcrossNodes, steps)?;
-    let Some(miss) = miss.filter(|miss| miss.unmet_goal().is_some()) else { return Ok(()) };
-    let text = format!(
-        "the system file does not set `nodes`, so {} nodes run, and none showed the writes of another in {}{}\n  \
-         For a single server, add `nodes = 1`. If the nodes should share their data, add `nodes = {0}`, and the \
-         checkers decide.",
-        run.plan().nodes,
-        tries(run, &passes.retries),
-        miss.evidence(run),
-    );
-    Err(InterpreterError::Refused(text).into())
 }

@@ -85,8 +85,8 @@ impl Miss {
             _ if exchange.as_ref().is_some_and(|exchange| exchange.is_rejection) => false,
             Some(kind) if kind.is_refusal() => true,
             Some(ReasonKind::TimedOut | ReasonKind::Unsent) => true,
-            Some(ReasonKind::Indeterminate | ReasonKind::Aborted) => !run.baseline().writes.has_any(),
-            _ => false,
+            Some(_) => !run.baseline().writes.has_any(),
+            None => false,
         }
     }
 
@@ -113,7 +113,8 @@ impl Miss {
     /// Decides whether a step before the first fault gets another attempt. A long wait shows its reason.
     pub(super) fn is_repeated(&self, run: &mut Interpreter<'_>, retries: &mut Retries) -> bool {
         let is_repeated = self.has_time_left(run, retries);
-        if is_repeated && self.sent.is_some() && retries.is_due_for_message() {
+        let may_settle = self.unmet_goal().is_some() && run.elapsed(retries.since) < run.plan().system.settle;
+        if is_repeated && self.sent.is_some() && !may_settle && retries.is_due_for_message(run) {
             let text = format!("`{}` does not work yet{}", self.operation, self.evidence(run));
             run.report(Report::Warning(text));
         }
@@ -157,7 +158,12 @@ impl Miss {
     pub(super) fn log(&self, run: &Interpreter<'_>) -> String {
         let failed = self.sent.iter().map(|sent| &sent.completed).find(|sent| sent.answered.is_none());
         let node = failed.and_then(|failed| node_of(&failed.op));
-        node.map_or_default(|node| last_output(run.world(), node).replace('\n', "\n  "))
+        let log = node.map_or_default(|node| last_output(run.world(), node));
+        // The lines of the harness are about the start of the node, which has succeeded.
+        let lines: Vec<&str> =
+            log.lines().filter(|line| !line.trim_start().starts_with("[rashomon]")).collect();
+        let has_output = lines.iter().filter(|line| !line.is_empty()).count() > 1;
+        if has_output { lines.join("\n  ") } else { String::new() }
     }
 }
 

@@ -4,6 +4,7 @@
 //! |---|---|---|
 //! | before any write | the system has no old data | `old_data` |
 //! | before the first fault | each kind of request succeeds, and a read shows a write | `first` |
+//! | then, if the file has no `nodes` | the nodes share their data | `size` |
 //! | in each recovery check | each step that has worked works again, while the load goes on | `again` |
 //!
 //! `passes` sends the steps, and `miss` describes one that has not worked.
@@ -11,6 +12,7 @@
 mod passes;
 mod miss;
 mod old_data;
+mod size;
 mod first;
 mod again;
 

@@ -8,6 +8,8 @@ use std::time::Duration;
 
 use rashomon_core::generator::{Invocation, Mix, MixOption};
 use rashomon_core::{Fallback, Kind, Phase, ReasonKind, Value};
+use rashomon_plan::Plan;
+use rashomon_plan::secrets::redact;
 use rashomon_workloads::{Rehearsal, StepSource, Workload};
 
 use super::miss::{Miss, Sent, tries};
@@ -16,9 +18,22 @@ use crate::interpreter::{Interpreter, InterpreterError, Load, Meanwhile, Step, s
 
 /// The number of keys of each range that are always in the sample, and the time after which no more follow.
 const MIN_KEYS: usize = 2;
-const MAX_TIME: Duration = Duration::from_secs(1);
+const MAX_TIME: Duration = Duration::from_millis(500);
 /// The bounds of the number of keys of a range that the run has not used yet.
-const LATER_KEYS: (u64, u64) = (5, 1000);
+const LATER_KEYS: (u64, u64) = (32, 1000);
+/// Faults and mixes replace a key after about this many operations, if its `key-lifetime` is not shorter.
+const SHORT_LIFETIME: u64 = 20;
+/// A `key-lifetime` of at least this says that the system has only its first keys. No seed draws such a value.
+const ENDLESS_LIFETIME: u64 = 10_000;
+
+pub(super) fn has_fixed_keys(plan: &Plan) -> bool {
+    plan.mix.get(MixOption::KeyLifetime) >= Some(ENDLESS_LIFETIME)
+}
+
+/// Whether the workload has keys that cannot be read.
+pub(super) fn has_locks(run: &mut Interpreter<'_>) -> bool {
+    run.workload().first_reads().is_empty() && run.workload_mut().keys().is_some()
+}
 
 /// Reads a sample of the keys, and returns an error if a read shows data or never succeeds. Returns whether any
 /// read was answered.
@@ -40,6 +55,19 @@ pub(crate) fn check_empty(run: &mut Interpreter<'_>) -> Step<bool> {
         let Some(sent) = read_key(run, thread, read, position)? else { continue };
         first_answer.get_or_insert(run.now());
         let result = &sent.completed.op.value;
+        // Old data or a wrong file gives such a reply each time. Otherwise it is a bug of the program.
+        if let Some(problem) = sent.completed.malformed.as_ref().filter(|_| run.policy().may_blame_file)
+            && read_key(run, thread, read, position)?.is_some_and(|again| again.completed.malformed.is_some())
+        {
+            let problem = problem.lines().next().unwrap_or_default();
+            let advice = format!("If that is data from an earlier run: {advice}\n  ");
+            let advice = missing_key_advice(run, &sent, "VALUE", &advice);
+            let text = format!(
+                "before the first write, a read has an unexpected reply: {}{advice}",
+                redact(problem)
+            );
+            return Err(InterpreterError::Refused(text).into());
+        }
         if sent.completed.op.kind == Kind::Ok && run.workload().shows_data(result) {
             let text = if *result == 0 {
                 format!("a key that was never written reads as 0{}", missing_key_advice(run, &sent, "0", ""))
@@ -95,7 +123,7 @@ fn unreadable(run: &Interpreter<'_>, miss: &Miss, retries: &Retries) -> Interpre
     let has_reply = miss.sent.as_ref().is_some_and(Sent::has_reply);
     let advice = if has_reply { format!("\n  {}", missing_key_rule(run, "VALUE")) } else { String::new() };
     InterpreterError::NoService(format!(
-        "no request succeeded before the first fault, in {}{}. The last one reads a key that has no value:{}{advice}{}",
+        "no request succeeded before the first fault, in {}{}. The last one reads a key that the run has not written:{}{advice}{}",
         tries(run, retries),
         run.policy().timeout_key,
         miss.evidence(run),
@@ -121,7 +149,7 @@ fn missing_key_rule(run: &Interpreter<'_>, value: &str) -> String {
 /// show that, so these must have worked on another key. `refused` are the keys on which they were refused.
 pub(super) fn check_free(run: &mut Interpreter<'_>, refused: Vec<String>) -> Step {
     let Some(advice) = run.policy().old_data_advice else { return Ok(()) };
-    if !run.workload().first_reads().is_empty() {
+    if !has_locks(run) {
         return Ok(());
     }
     let mut ranges = key_ranges(run, |workload| workload.keys().map_or_default(|keys| keys.all().to_vec()));
@@ -180,12 +208,14 @@ fn key_ranges<T>(run: &mut Interpreter<'_>, items: impl Fn(&mut dyn Workload) ->
     let workload = run.workload_mut();
     let extra = workload.first_extra_key();
     let Some(keys) = workload.keys() else { return vec![items(workload)] };
-    // Faults and mixes replace keys sooner.
-    let later = operations.saturating_mul(2) / keys.option(MixOption::KeyLifetime).max(1);
+    let later = operations / keys.option(MixOption::KeyLifetime).clamp(1, SHORT_LIFETIME);
     let later = later.clamp(LATER_KEYS.0, LATER_KEYS.1);
     let (first, created) = (keys.first(), keys.all().len() as u64);
     let ranges = [(first, keys.option(MixOption::Keys)), (first + created, later)];
-    let ranges = ranges.into_iter().chain(extra.map(|first| (first, later)));
+    let ranges = ranges
+        .into_iter()
+        .take(if has_fixed_keys(plan) { 1 } else { 2 })
+        .chain(extra.map(|first| (first, later)));
     let of_range = |(first, count)| {
         let keys = workload.keys().expect("the workload has keys");
         let mut range = keys.scratch();

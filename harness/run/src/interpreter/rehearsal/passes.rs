@@ -8,6 +8,7 @@ use std::time::Duration;
 
 use rashomon_core::generator::{Invocation, Keys};
 use rashomon_core::{Fallback, Kind, NodeId, Time};
+use rashomon_verdict::thresholds::SAMPLING_TIME;
 use rashomon_workloads::{Goal, Rehearsal, StepSource};
 
 use super::miss::{Miss, Sent};
@@ -16,8 +17,11 @@ use crate::interpreter::{Completed, Interpreter, Meanwhile, Step, TICK, Watcher,
 /// The bounds of the pause after a step that has not worked. It doubles each time.
 const MIN_PAUSE: Duration = Duration::from_millis(10);
 const MAX_PAUSE: Duration = Duration::from_millis(640);
-/// The age at which a pass that is stuck gets a second one beside it. It doubles with each new pass.
+/// For how long one attempt watches the load.
+const LOAD_TIME: Duration = TICK.saturating_mul(5);
+/// The bounds of the age at which a pass that is stuck gets another beside it. It doubles with each new pass.
 const FIRST_PASS_TIME: Duration = Duration::from_millis(250);
+const MAX_PASS_TIME: Duration = Duration::from_secs(2);
 
 /// What a rehearsal is for.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -76,8 +80,9 @@ impl Retries {
     }
 
     /// Returns true once, when the attempts have gone on for so long that the user should see why.
-    pub(super) fn is_due_for_message(&mut self) -> bool {
-        self.pause == MAX_PAUSE && !std::mem::replace(&mut self.is_shown, true)
+    pub(super) fn is_due_for_message(&mut self, run: &Interpreter<'_>) -> bool {
+        let is_long = self.pause == MAX_PAUSE || run.elapsed(self.since) >= SAMPLING_TIME;
+        is_long && !std::mem::replace(&mut self.is_shown, true)
     }
 }
 
@@ -152,7 +157,8 @@ impl Passes {
             run.end_client(latest.rehearsal.thread);
         }
         let (_, time) = self.next_pass;
-        self.next_pass = (run.now() + time, if self.open.is_empty() { time } else { time * 2 });
+        self.next_pass =
+            (run.now() + time, if self.open.is_empty() { time } else { MAX_PASS_TIME.min(time * 2) });
         let node = run.nodes()[self.retries.count as usize % run.nodes().len()];
         let key = run.workload_mut().keys().map_or_default(Keys::spare);
         let rehearsal = Rehearsal { thread: run.new_client(node), key, done: Vec::new() };
@@ -171,10 +177,20 @@ impl Passes {
             let (operation, goal) = (step.operation().to_owned(), step.goal);
             let completed = match step.source {
                 StepSource::Own(invocation) => self.send(run, pass, invocation, goal.is_some())?,
-                StepSource::Load(f) => await_load(run, f, goal.as_ref())?,
+                StepSource::Load(f) => await_load(run, f, goal.as_ref(), LOAD_TIME)?,
             };
             let sent = completed.map(|completed| Sent::new(run, completed));
-            let Some(sent) = sent.clone().filter(|sent| has_worked(&sent.completed, goal.as_ref())) else {
+            let mut success = sent.clone().filter(|sent| has_worked(&sent.completed, goal.as_ref()));
+            if success.is_none()
+                && self.purpose != Purpose::AcrossNodes
+                && goal.as_ref().is_some_and(|goal| goal.may_be_of_load)
+            {
+                let other = await_load(run, &operation, goal.as_ref(), self.retries.pause)?;
+                let other =
+                    other.filter(|other| other.op.f == *operation && has_worked(other, goal.as_ref()));
+                success = other.map(|other| Sent::new(run, other));
+            }
+            let Some(sent) = success else {
                 let step = pass.rehearsal.done.len();
                 if step == 0 && sent.as_ref().is_some_and(|sent| sent.completed.mismatch.is_some()) {
                     self.refused_keys.push(pass.rehearsal.key.clone());
@@ -231,11 +247,16 @@ fn has_worked(completed: &Completed, goal: Option<&Goal>) -> bool {
         && goal.is_none_or(|goal| (goal.is_met)(&completed.op.value))
 }
 
-/// Lets the workload's clients run for a moment, or until their operation `f` has worked. Returns the latest
+/// Lets the workload's clients run for this time, or until their operation `f` has worked. Returns the latest
 /// such operation, or else another that has failed.
-fn await_load(run: &mut Interpreter<'_>, f: &str, goal: Option<&Goal>) -> Step<Option<Completed>> {
+fn await_load(
+    run: &mut Interpreter<'_>,
+    f: &str,
+    goal: Option<&Goal>,
+    time: Duration,
+) -> Step<Option<Completed>> {
     let mut watcher = OfLoad { f, goal, own: None, failed: None };
-    run.run_steps(TICK * 5, &mut watcher)?;
+    run.run_steps(time, &mut watcher)?;
     Ok(watcher.own.or(watcher.failed))
 }
 

@@ -243,6 +243,7 @@ fn reply(call: &Call) -> Outcome {
     REGISTERS.with_borrow_mut(|registers| match kind {
         "read" => body.insert("value".into(), registers.get(&key).cloned().unwrap_or_default()),
         "write" => registers.insert(key, call.body["value"].clone()),
+        "delete" => registers.remove(&key),
         _ => None,
     });
     Outcome::Ok(call.nodes[0], body)

@@ -362,13 +362,12 @@ fn a_lock_may_be_refused_or_awaited_in_the_baseline_but_other_errors_count() {
         (TIMEOUT, Outcome::Info("timed out".into()), Status::Valid, "a new write"),
         (MS, Outcome::Info("status 500".into()), Status::Unknown, "failed without any fault"),
     ] {
-        let mut rng = Seed(1).rng();
         let plan = format!(r#""concurrency":10,{NO_FAULTS}"#);
-        let mut used = BTreeSet::new();
+        let mut asked = BTreeSet::new();
         let verdict = run_program("mutex", &plan, move |_, _, call| {
-            // No other client can hold a lock at its first request.
-            let is_new = used.insert(call.body["key"].to_string());
-            let fails = call.body["type"] == "acquire" && !is_new && rng.random_bool(0.6);
+            // Every second `acquire` of a lock fails.
+            let key = call.body["key"].to_string();
+            let fails = call.body["type"] == "acquire" && !asked.insert(key.clone()) && asked.remove(&key);
             if fails { (wait, outcome.clone()) } else { (MS, reply(call, "value", Value::Null)) }
         });
         assert_verdict(&verdict, status, text);
