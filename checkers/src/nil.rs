@@ -13,8 +13,8 @@ use crate::registry::find;
 
 /// The unknown verdict that replaces `verdict` if it depends on the meaning of `nil`.
 ///
-/// `verdict` answers `question` for a history in this format. `check` checks that history again, and is called
-/// only if its reads of `nil` can make a difference.
+/// `verdict` answers `question` for a history in this format. `check` checks that history again, and is
+/// called only if its reads of `nil` can make a difference.
 pub fn doubt_about_nil(
     verdict: &Verdict,
     question: &Question,

@@ -208,7 +208,8 @@ impl Workload for AckQueue {
     fn rehearse(&mut self, rehearsal: &Rehearsal, _rng: &mut Rng) -> Option<Step> {
         match rehearsal.done.len() {
             0 => {
-                // Ids often count from 1 too, and a system file that took the value for the receipt would then work.
+                // Ids often count from 1 too, and a system file that took the value for the receipt would
+                // then work.
                 self.last_enqueued = self.last_enqueued.max(1000) + 1;
                 Some(rehearsal.send("enqueue", self.last_enqueued))
             }

@@ -1,4 +1,5 @@
-//! Locks that end with their node or their lease: hand-written histories, and an oracle that tries every order.
+//! Locks that end with their node or their lease: hand-written histories, and an oracle that tries every
+//! order.
 
 use std::time::Duration;
 

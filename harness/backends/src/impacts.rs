@@ -46,8 +46,8 @@ impl Impacts {
         self.failures.entry(kind).or_insert((node, reason));
     }
 
-    /// Fails if a fault of this kind could not be injected. Its impact would look like that of a fault that had
-    /// nothing to affect.
+    /// Fails if a fault of this kind could not be injected. Its impact would look like that of a fault that
+    /// had nothing to affect.
     pub fn check_injected(&self, kind: FaultKind) -> Result<(), WorldError> {
         let Some((node, reason)) = self.failures.get(&kind) else { return Ok(()) };
         let context = format!("`{kind}` could not be injected at {node}");

@@ -146,8 +146,8 @@ impl CommandClient {
         Tried { has_lost_copy, ..attempt.into() }
     }
 
-    /// Whether a new copy serves this request. A client may wait long for its server, so this gives up as soon
-    /// as the copy has read the request and is idle. Errors are expected, and are not logged.
+    /// Whether a new copy serves this request. A client may wait long for its server, so this gives up as
+    /// soon as the copy has read the request and is idle. Errors are expected, and are not logged.
     pub(super) async fn probe(self, request: &Body) -> bool {
         let Ok(mut process) = (CommandClient { log: "/dev/null".into(), ..self }).spawn() else {
             return false;

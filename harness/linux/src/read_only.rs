@@ -2,7 +2,7 @@
 //!
 //! A write to `/proc/PID/mem` gives the process its own copy of the page. With the setting
 //! `proc_mem.force_override=ptrace`, the kernel allows that only to the tracer of the process, and others get
-//! `EIO`. So after that error, [`write`] traces the process for a moment.
+//! `EIO`. So after that error, [`write()`] traces the process for a moment.
 
 use std::fs::{self, File};
 use std::io;
@@ -45,8 +45,8 @@ fn as_tracer(thread: &Path, act: impl FnOnce() -> io::Result<()> + Send) -> io::
             _ => doing("only a tracer may write to read-only memory here, and ptrace fails")(error),
         })?;
         let result = act();
-        // This fails if the tracee was continued or killed meanwhile. The end of this thread then detaches it,
-        // which needs no `wait`. Another thread of the caller may be waiting for all children.
+        // This fails if the tracee was continued or killed meanwhile. The end of this thread then detaches
+        // it, which needs no `wait`. Another thread of the caller may be waiting for all children.
         let _ = tracee.detach(0);
         result
     };

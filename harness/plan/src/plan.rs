@@ -36,8 +36,8 @@ pub struct Values {
     pub system: Arc<System>,
     /// How many nodes.
     pub nodes: u16,
-    /// Whether neither the system file nor the user has chosen that number, for a program that may be a single
-    /// server.
+    /// Whether neither the system file nor the user has chosen that number, for a program that may be a
+    /// single server.
     pub is_size_assumed: bool,
     /// The name of the workload.
     pub workload: String,

@@ -15,8 +15,8 @@ const DETECTORS: [&str; 6] = [
     // The sanitizers of LLVM and GCC, after the id of the process. Their other warnings report no bug.
     r"==\d+==(ERROR: \w+Sanitizer: |WARNING: MemorySanitizer: use-of-uninitialized-value)",
     r"WARNING: ThreadSanitizer: .+ \(pid=\d+\)",
-    // UndefinedBehaviorSanitizer names only a place, and may add colours. The place is in a source file of C or
-    // C++, where the headers of the library have no extension. Otherwise it is in a binary, or unknown.
+    // UndefinedBehaviorSanitizer names only a place, and may add colours. The place is in a source file of C
+    // or C++, where the headers of the library have no extension. Otherwise it is in a binary, or unknown.
     concat!(
         r"(\.(?i:c|cc|cpp|cxx|c\+\+|cppm|cu|m|mm|h|hh|hpp|hxx|def|inc|inl|ipp|tcc|tpp|l|y|ll|yy)|/include/\S+|<stdin>)",
         r"(:\d+:\d+|\(\d+,\d+\)):(\x1b\[\d+m)* runtime error: ",

@@ -78,8 +78,8 @@ pub enum Incident {
     TestsUnobserved,
     /// The command `load` never got a reply.
     LoadUnanswered,
-    /// The power failures could lose no data, since no node changed its disk for a write. `file` is one that a
-    /// node has open for writing elsewhere.
+    /// The power failures could lose no data, since no node changed its disk for a write. `file` is one that
+    /// a node has open for writing elsewhere.
     DataOutside { file: Option<String> },
     /// A fault of the plan was never injected.
     NeverFired { step: String },

@@ -208,7 +208,8 @@ pub struct Record {
     /// The last of those errors.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub baseline_error: Option<String>,
-    /// Whether the run ended before a rehearsal had shown that the system file describes the requests rightly.
+    /// Whether the run ended before a rehearsal had shown that the system file describes the requests
+    /// rightly.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub is_file_unproven: bool,
     /// The reads when no replica had a reason to be behind. Errors are answers that lacked an old write.

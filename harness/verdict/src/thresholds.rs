@@ -54,8 +54,8 @@ pub const MIN_CHECKS: u64 = 4;
 
 // The rehearsal.
 
-/// A step that has failed so often, and for the [`SAMPLING_TIME`], does not work. Even if half of all requests
-/// fail, that has a probability below [`CHANCE`].
+/// A step that has failed so often, and for the [`SAMPLING_TIME`], does not work. Even if half of all
+/// requests fail, that has a probability below [`CHANCE`].
 pub const MIN_REHEARSAL_TRIES: u32 = 10;
 
 // The baseline.

@@ -349,7 +349,8 @@ impl<'a> EdnReader<'a> {
         }
     }
 
-    /// A regular expression `#"..."`, or an object `#<...>` of old versions of Clojure, as its text with a tag.
+    /// A regular expression `#"..."`, or an object `#<...>` of old versions of Clojure, as its text with a
+    /// tag.
     fn verbatim(&mut self, tag: &str, opening: char, closing: char) -> Result<Edn, EdnError> {
         self.bump();
         let (start, mut depth) = (self.at, 1_usize);

@@ -193,8 +193,8 @@ impl Merges {
         logs(value).try_for_each(|key| self.add(Role::Log, text_of(key), Type::of_json(key)))
     }
 
-    /// Adds the key and the value of an op of EDN. `field` finds its other fields. Checkers ignore the values of
-    /// the nemesis, and those of unsuccessful completions, which are often errors.
+    /// Adds the key and the value of an op of EDN. `field` finds its other fields. Checkers ignore the values
+    /// of the nemesis, and those of unsuccessful completions, which are often errors.
     pub(super) fn add_edn_op<'a>(
         &mut self,
         key: &Edn,

@@ -36,7 +36,8 @@ pub struct ServiceTable {
 pub enum Observed {
     /// No request, health check or test has noticed that the service was down.
     No,
-    /// A service that the test needs has called it while it was down, and has hidden those errors from clients.
+    /// A service that the test needs has called it while it was down, and has hidden those errors from
+    /// clients.
     ByCalls,
     /// Only the service's own health check notices. It shows that the service is back, but not that others
     /// can use it.

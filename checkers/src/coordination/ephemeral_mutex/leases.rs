@@ -21,8 +21,8 @@ impl Leases {
         Leases { lease, events: history.ops().iter().map(event).collect() }
     }
 
-    /// The first event at which the lock of an acquire may have expired. The lease counts from the invocation,
-    /// since the service may have granted the lock at any time after that.
+    /// The first event at which the lock of an acquire may have expired. The lease counts from the
+    /// invocation, since the service may have granted the lock at any time after that.
     pub(super) fn end(&self, acquire: &Op) -> Option<u64> {
         let position = self.events.partition_point(|(time, _)| time.since(acquire.time) < self.lease);
         self.events.get(position).map(|(_, index)| *index)

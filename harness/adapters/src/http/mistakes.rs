@@ -1,8 +1,8 @@
 //! Explains the replies that point to a mistake in the system file.
 //!
 //! The rehearsal of a built-in workload shows the reason of a request that never succeeds, so most advice
-//! is added to that reason. Only what no rehearsal can explain is counted as a *rejection*, which ends the run
-//! if it lasts: see [`SharedState::constant_rejection`](crate::SharedState::constant_rejection).
+//! is added to that reason. Only what no rehearsal can explain is counted as a *rejection*, which ends the
+//! run if it lasts: see [`SharedState::constant_rejection`](crate::SharedState::constant_rejection).
 
 use std::time::Instant;
 
@@ -24,8 +24,8 @@ const WEAK_TAG: &str = "The `ETag` is weak, and `If-Match` never matches a weak 
                         `ETag`, or a version in the body";
 
 impl Http {
-    /// Adds the likely cause to the error of a request that has never succeeded. `if_match` is the header that
-    /// the request had.
+    /// Adds the likely cause to the error of a request that has never succeeded. `if_match` is the header
+    /// that the request had.
     pub(super) fn explain(
         &self,
         kind: &str,

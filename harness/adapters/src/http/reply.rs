@@ -120,8 +120,8 @@ impl HttpReply<'_> {
             204 | 404 | 410 if expressed.is_fetch() => return reply(MISSING, self.line().into()),
             204 | 404 if reads_value => return missing(place),
             404 | 410 if trusts_absence => return reply(RAW_REPLY, self.with_place(place).into()),
-            // The key does not exist, or the path is wrong. Either way the request has had no effect. A missing
-            // key goes before a failed precondition (RFC 9110, section 13.2.1).
+            // The key does not exist, or the path is wrong. Either way the request has had no effect. A
+            // missing key goes before a failed precondition (RFC 9110, section 13.2.1).
             404 | 410 if deletes || expressed.is_built_in("cas_ok") => return conflict(),
             // The request was not carried out (RFC 6585, section 3).
             428 if !known.is_open => {

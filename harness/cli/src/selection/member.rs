@@ -1,4 +1,5 @@
-//! The runs of one system, or of one of its workloads: their seeds, their plans, and the commands that repeat them.
+//! The runs of one system, or of one of its workloads: their seeds, their plans, and the commands that repeat
+//! them.
 
 use std::path::Path;
 

@@ -73,7 +73,8 @@ pub enum InterpreterError {
     /// a request and its result.
     #[error("{0}")]
     NoService(String),
-    /// The system cannot be tested as it is set up, as when it has old data. The text has a request and advice.
+    /// The system cannot be tested as it is set up, as when it has old data. The text has a request and
+    /// advice.
     #[error("{0}")]
     Refused(String),
     /// A reply exceeds a limit of the harness. The history up to that reply is still checked.

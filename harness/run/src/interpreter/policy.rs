@@ -27,8 +27,8 @@ pub(crate) struct Policy<'a> {
     pub(crate) has_lasting_cluster: bool,
     /// How the user gets rid of old data. `None` if there can be none, or if the initial state is unknown.
     pub(crate) old_data_advice: Option<&'static str>,
-    /// Whether each read that looks for old data must succeed. A shell also starts without that, and Maelstrom
-    /// accepts any error for a key that does not exist.
+    /// Whether each read that looks for old data must succeed. A shell also starts without that, and
+    /// Maelstrom accepts any error for a key that does not exist.
     pub(crate) needs_first_reads: bool,
     /// Whether a request that never works may be a mistake in a file of the user's.
     pub(crate) may_blame_file: bool,

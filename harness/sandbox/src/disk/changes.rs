@@ -18,8 +18,8 @@ impl FileTime {
     }
 }
 
-/// Whether a file or a folder in `root` has changed at this time or later. Links are not followed. The program
-/// may still be running, so entries that vanish are ignored; their folder has then changed.
+/// Whether a file or a folder in `root` has changed at this time or later. Links are not followed. The
+/// program may still be running, so entries that vanish are ignored; their folder has then changed.
 pub(super) fn any_since(root: &Path, since: FileTime) -> bool {
     let mut open = vec![root.to_owned()];
     while let Some(path) = open.pop() {

@@ -104,8 +104,8 @@ impl<'a> Interpreter<'a> {
         Ok(self.call(Request::new(thread, invocation, fallback))?)
     }
 
-    /// Sends an operation from an idle client, and waits for its end. `None` if it has ended unobserved, which
-    /// only the user's tests can cause.
+    /// Sends an operation from an idle client, and waits for its end. `None` if it has ended unobserved,
+    /// which only the user's tests can cause.
     pub(crate) fn ask(
         &mut self,
         thread: usize,
@@ -485,7 +485,8 @@ impl<'a> Interpreter<'a> {
         self.reporter.observer.has_violation()
     }
 
-    /// Whether a violation or a node that stays down has decided the run, so that no warm-up is needed any more.
+    /// Whether a violation or a node that stays down has decided the run, so that no warm-up is needed any
+    /// more.
     pub(crate) fn cannot_be_tested(&self) -> bool {
         self.has_violation() || !self.crashed().is_empty()
     }

@@ -1,14 +1,15 @@
 //! The rehearsal in a recovery check.
 //!
 //! A busy history cannot show that a system refuses what it should grant, since refusals are normal there. A
-//! rehearsal has its key to itself, so each refusal is an error. Its results are samples of the recovery, whose
-//! rules decide when a step has failed for too long.
+//! rehearsal has its key to itself, so each refusal is an error. Its results are samples of the recovery,
+//! whose rules decide when a step has failed for too long.
 
 use super::passes::{Passes, Purpose, Round};
 use crate::interpreter::health::whole_wait;
 use crate::interpreter::{Interpreter, Step};
 
-/// Repeats the steps that have worked before the first fault, until they work again or the recovery has failed.
+/// Repeats the steps that have worked before the first fault, until they work again or the recovery has
+/// failed.
 pub(crate) fn rehearse_again(run: &mut Interpreter<'_>) -> Step {
     let mut passes = Passes::new(run, Purpose::Again, run.baseline().rehearsed_steps);
     while run.is_recovery_open()

@@ -13,8 +13,8 @@ use super::passes::{Passes, Purpose, Round};
 use super::size::check_size;
 use crate::interpreter::{Halt, Interpreter, InterpreterError, Report, Step};
 
-/// Checks that the system is empty, and rehearses. Returns the number of steps that have worked, which is zero
-/// if the workload has none.
+/// Checks that the system is empty, and rehearses. Returns the number of steps that have worked, which is
+/// zero if the workload has none.
 pub(crate) fn rehearse_first(run: &mut Interpreter<'_>) -> Step<usize> {
     let has_read = check_empty(run)?;
     // A workload with a user's `input` has a fixed amount of work, which must be left for the faults.

@@ -23,7 +23,8 @@ const MAX_TIME: Duration = Duration::from_millis(500);
 const LATER_KEYS: (u64, u64) = (32, 1000);
 /// Faults and mixes replace a key after about this many operations, if its `key-lifetime` is not shorter.
 const SHORT_LIFETIME: u64 = 20;
-/// A `key-lifetime` of at least this says that the system has only its first keys. No seed draws such a value.
+/// A `key-lifetime` of at least this says that the system has only its first keys. No seed draws such a
+/// value.
 const ENDLESS_LIFETIME: u64 = 10_000;
 
 pub(super) fn has_fixed_keys(plan: &Plan) -> bool {
@@ -35,8 +36,8 @@ pub(super) fn has_locks(run: &mut Interpreter<'_>) -> bool {
     run.workload().first_reads().is_empty() && run.workload_mut().keys().is_some()
 }
 
-/// Reads a sample of the keys, and returns an error if a read shows data or never succeeds. Returns whether any
-/// read was answered.
+/// Reads a sample of the keys, and returns an error if a read shows data or never succeeds. Returns whether
+/// any read was answered.
 pub(crate) fn check_empty(run: &mut Interpreter<'_>) -> Step<bool> {
     let Some(advice) = run.policy().old_data_advice else { return Ok(false) };
     let mut ranges = key_ranges(run, |workload| workload.first_reads());
@@ -87,8 +88,8 @@ pub(crate) fn check_empty(run: &mut Interpreter<'_>) -> Step<bool> {
 fn read_key(run: &mut Interpreter<'_>, thread: usize, read: &Invocation, turn: usize) -> Step<Option<Sent>> {
     let request = run.workload().request(read);
     let servers = serving(run.roles(), &request.body);
-    // A read that takes an element from a queue may time out, and take one of the run's own elements later. So
-    // it is an ordinary operation of the history.
+    // A read that takes an element from a queue may time out, and take one of the run's own elements later.
+    // So it is an ordinary operation of the history.
     let load = Load { is_unrecorded: request.read_only, ..Load::default() };
     let value = if Phase::of(&read.value) == Phase::Final { Value::Null } else { read.value.clone() };
     let mut retries = Retries::new(run.now());
@@ -200,8 +201,8 @@ fn refusal(run: &mut Interpreter<'_>, key: &str) -> Step<Option<Sent>> {
     Ok(refused)
 }
 
-/// Applies `items` to the workload for each range of keys: those in use, those that will replace them, and those
-/// outside of that sequence. A workload without such keys has one range.
+/// Applies `items` to the workload for each range of keys: those in use, those that will replace them, and
+/// those outside of that sequence. A workload without such keys has one range.
 fn key_ranges<T>(run: &mut Interpreter<'_>, items: impl Fn(&mut dyn Workload) -> Vec<T>) -> Vec<Vec<T>> {
     let plan = run.plan();
     let operations = if plan.rate == 0 { u64::MAX } else { u64::from(plan.rate) * plan.time_limit.as_secs() };
@@ -229,7 +230,8 @@ fn key_ranges<T>(run: &mut Interpreter<'_>, items: impl Fn(&mut dyn Workload) ->
     ranges.map(of_range).collect()
 }
 
-/// The first item of each range, then the second of each, and so on. Each comes with its position in its range.
+/// The first item of each range, then the second of each, and so on. Each comes with its position in its
+/// range.
 fn interleave<T>(ranges: &[Vec<T>]) -> impl Iterator<Item = (usize, &T)> {
     let longest = ranges.iter().map(Vec::len).max().unwrap_or_default();
     (0..longest).flat_map(move |position| {

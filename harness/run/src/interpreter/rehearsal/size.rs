@@ -11,7 +11,8 @@ use super::old_data::has_locks;
 use super::passes::Purpose;
 use crate::interpreter::{Interpreter, InterpreterError, Meanwhile, Step};
 
-/// Returns an error if the file has no size, and the nodes share nothing. `steps` of the rehearsal have worked.
+/// Returns an error if the file has no size, and the nodes share nothing. `steps` of the rehearsal have
+/// worked.
 pub(super) fn check_size(run: &mut Interpreter<'_>, steps: usize) -> Step {
     if !run.plan().is_size_assumed {
         return Ok(());
