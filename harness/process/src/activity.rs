@@ -1,4 +1,4 @@
-//! Tells programs that are still starting from those that wait.
+//! Distinguishes programs that are still starting from those that wait.
 
 use std::time::Duration;
 

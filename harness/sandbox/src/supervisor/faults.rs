@@ -29,7 +29,7 @@ pub fn check_clocks() -> Result<(), Unsupported> {
     ProgramClock::check().map_err(Unsupported::Clocks).and_then(|()| check_slow_disks())
 }
 
-/// Tells the harness that a fault is not in effect, so that no verdict claims to have tested it.
+/// Reports to the harness that a fault is not in effect, so that no verdict claims to have tested it.
 pub(super) fn report_not_injected(kind: FaultKind, reason: &impl ToString) {
     let reason = reason.to_string();
     log!("{reason}");
