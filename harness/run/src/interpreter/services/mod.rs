@@ -171,10 +171,7 @@ impl<'a> Services<'a> {
 
     fn observer_of(&self, service: &str) -> Observed {
         let nodes = self.roles.nodes(service);
-        let is_hidden = |link: &Link| {
-            nodes.contains(&link.to)
-                && self.roles.of(link.from).is_some_and(|role| self.is_needed(&role.name))
-        };
+        let is_hidden = |link: &Link| nodes.contains(&link.to) && self.callers().contains(&link.from);
         if self.is_needed(service) {
             Observed::ByOthers
         } else if nodes.iter().any(|node| self.absence.has_health_check(*node)) {
@@ -184,6 +181,18 @@ impl<'a> Services<'a> {
         } else {
             Observed::No
         }
+    }
+
+    /// The nodes of the services that are needed, and those that they call, directly or through others.
+    fn callers(&self) -> Vec<NodeId> {
+        let needed = self.names.iter().filter(|name| self.is_needed(name));
+        let mut callers: Vec<NodeId> = needed.flat_map(|name| self.roles.nodes(name)).copied().collect();
+        while let Some(link) =
+            self.attempts.keys().find(|link| callers.contains(&link.from) && !callers.contains(&link.to))
+        {
+            callers.push(link.to);
+        }
+        callers
     }
 
     /// Whether a request, a test or the health check of another service depends on this service.
