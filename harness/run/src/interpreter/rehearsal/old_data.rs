@@ -175,13 +175,15 @@ fn refusal(run: &mut Interpreter<'_>, key: &str) -> Step<Option<Sent>> {
     let thread = run.new_client(run.nodes()[0]);
     let mut rehearsal = Rehearsal { thread, key: key.to_owned(), done: Vec::new() };
     let mut retries = Retries::new(run.now());
-    let mut refused = None;
+    let (mut refused, mut first_failure) = (None, None);
     while let Some(StepSource::Own(invocation)) = run.next_rehearsed(&rehearsal).map(|step| step.source) {
         let Some(completed) = run.ask(thread, invocation, Fallback::Always, Meanwhile::ClientsWait)? else {
             break;
         };
         match completed.op.kind {
             Kind::Ok => rehearsal.done.push((completed.open.invocation, completed.op)),
+            // The request that has failed in another way may have taken the lock.
+            Kind::Fail if *first_failure.get_or_insert(completed.failure) != completed.failure => break,
             Kind::Fail => {
                 retries.count += 1;
                 let is_certain = completed.mismatch.is_some();

@@ -56,7 +56,7 @@ pub(super) struct Passes {
     pub(super) worked: usize,
     /// The attempts since that number last grew.
     pub(super) retries: Retries,
-    /// The keys whose first step was refused because of its precondition.
+    /// The keys whose first request was refused because of its precondition.
     pub(super) refused_keys: Vec<String>,
 }
 
@@ -192,7 +192,10 @@ impl Passes {
             }
             let Some(sent) = success else {
                 let step = pass.rehearsal.done.len();
-                if step == 0 && sent.as_ref().is_some_and(|sent| sent.completed.mismatch.is_some()) {
+                if step == 0
+                    && pass.misses == 0
+                    && sent.as_ref().is_some_and(|sent| sent.completed.mismatch.is_some())
+                {
                     self.refused_keys.push(pass.rehearsal.key.clone());
                 }
                 pass.misses += 1;
