@@ -48,10 +48,10 @@ impl Test {
     fn run(self) -> Run {
         let Test { flaw, nodes, recovery_timeout, system, node, has_client_program, script } = self;
         let client = if has_client_program {
-            // The clients start one after the other, so a few are enough.
+            // The clients start one after the other, so a few are enough. Each is a store itself.
             format!(
                 "[defaults]\nconcurrency = 3\n\
-                 [client.command]\ntimeout = '2s'\ncommand = 'test-store {flaw} lines'"
+                 [client.command]\ntimeout = '2s'\ncommand = \"sh -c 'cd {{dir}}; exec test-store {flaw} lines'\""
             )
         } else {
             String::new()

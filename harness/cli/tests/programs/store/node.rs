@@ -206,7 +206,7 @@ impl Node {
             }
             // Otherwise new writes could replace all lost values before a client reads one.
             ("in-memory" | "no-fsync", true) if self.has_restarted && count < 15 => (507, "warming up"),
-            ("garbage", false) if count > 40 => (200, r#"{"value":"@@garbage"}"#),
+            ("garbage", false) if count > 150 => (200, r#"{"value":"@@garbage"}"#),
             _ => return None,
         })
     }

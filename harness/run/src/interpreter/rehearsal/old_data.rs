@@ -47,7 +47,7 @@ pub(crate) fn check_empty(run: &mut Interpreter<'_>) -> Step<bool> {
         reads.retain(|read| seen.insert(Value::Object(run.workload().request(read).body).to_string()));
     }
     let thread = run.new_client(run.nodes()[0]);
-    let mut first_answer = None;
+    let (mut first_answer, mut well_formed) = (None, None);
     for (position, read) in interleave(&ranges) {
         let is_late = first_answer.is_some_and(|first| run.elapsed(first) >= MAX_TIME);
         if position >= MIN_KEYS && is_late || run.cannot_be_tested() {
@@ -55,10 +55,10 @@ pub(crate) fn check_empty(run: &mut Interpreter<'_>) -> Step<bool> {
         }
         let Some(sent) = read_key(run, thread, read, position)? else { continue };
         first_answer.get_or_insert(run.now());
+        well_formed = well_formed.or(sent.completed.malformed.is_none().then_some(read));
         let result = &sent.completed.op.value;
-        // Old data or a wrong file gives such a reply each time. Otherwise it is a bug of the program.
         if let Some(problem) = sent.completed.malformed.as_ref().filter(|_| run.policy().may_blame_file)
-            && read_key(run, thread, read, position)?.is_some_and(|again| again.completed.malformed.is_some())
+            && is_due_to_key(run, thread, read, well_formed)?
         {
             let problem = problem.lines().next().unwrap_or_default();
             let advice = format!("If that is data from an earlier run: {advice}\n  ");
@@ -82,6 +82,20 @@ pub(crate) fn check_empty(run: &mut Interpreter<'_>) -> Step<bool> {
     }
     run.end_client(thread);
     Ok(first_answer.is_some())
+}
+
+/// Whether old data or a wrong file explains a malformed reply to `read`: it comes again, and a read that was
+/// `well_formed` still is. Otherwise it is a bug of the program.
+fn is_due_to_key(
+    run: &mut Interpreter<'_>,
+    thread: usize,
+    read: &Invocation,
+    well_formed: Option<&Invocation>,
+) -> Step<bool> {
+    let mut is_malformed = |read| -> Step<bool> {
+        Ok(read_key(run, thread, read, 0)?.is_some_and(|sent| sent.completed.malformed.is_some()))
+    };
+    Ok(is_malformed(read)? && !well_formed.map_or(Ok(false), is_malformed)?)
 }
 
 /// Repeats a read until a node has executed it, each time at another node first.
