@@ -187,8 +187,8 @@ impl Baseline {
         let result = completed.result_without_retries();
         let has_followers = |errors: &Errors| errors.has_followers(&open.invocation.f);
         // A client may also wait by repeating a request that was refused.
-        let was_refused = op.kind == Kind::Fail || completed.first_failure() == Some(ReasonKind::Unavailable);
-        let is_healthy = may_block && (was_refused || !completed.is_fast())
+        let has_waited = op.kind == Kind::Ok && completed.first_failure() == Some(ReasonKind::Unavailable);
+        let is_healthy = may_block && (op.kind == Kind::Fail || has_waited || !completed.is_fast())
             || !open.is_read && completed.first_failure() == Some(ReasonKind::Aborted)
             || open.is_read && op.kind != Kind::Ok && self.writes.may_refuse_read(op.key.as_ref())
             // Any node may be a follower by now, and clients have not got past the refusals of one before.
