@@ -15,7 +15,7 @@ use super::files;
 
 /// The crates that define stored types.
 const CRATES: [&str; 6] =
-    ["harness/core", "harness/plan", "harness/sandbox", "harness/sim", "harness/verdict", "results"];
+    ["harness/core", "harness/plan", "harness/live/sandbox", "harness/sim", "harness/verdict", "results"];
 
 /// The stored types that neither have a field `version`, nor are part of a type that has one. Each comes with
 /// its place.
