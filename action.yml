@@ -33,7 +33,7 @@ runs:
         ACTION_REF: ${{ github.action_ref }}
       run: bash "$GITHUB_ACTION_PATH/deploy/names.sh" >>"$GITHUB_OUTPUT"
     - id: cache
-      uses: actions/cache/restore@v4
+      uses: actions/cache/restore@v6
       with:
         path: ${{ steps.names.outputs.bin }}
         key: ${{ steps.names.outputs.key }}
@@ -48,7 +48,7 @@ runs:
         echo "$BIN" >>"$GITHUB_PATH"
     # Saved now, so that a job that finds a bug also fills the cache.
     - if: steps.cache.outputs.cache-hit != 'true'
-      uses: actions/cache/save@v4
+      uses: actions/cache/save@v6
       with:
         path: ${{ steps.names.outputs.bin }}
         key: ${{ steps.names.outputs.key }}
@@ -70,7 +70,7 @@ runs:
         UPLOAD: ${{ steps.names.outputs.upload }}
       run: python3 "$GITHUB_ACTION_PATH/deploy/collect.py" "$RESULTS" "$UPLOAD"
     - if: ${{ !cancelled() }}
-      uses: actions/upload-artifact@v4
+      uses: actions/upload-artifact@v7
       with:
         name: ${{ steps.names.outputs.artifact }}
         path: ${{ steps.names.outputs.upload }}

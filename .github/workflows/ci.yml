@@ -28,7 +28,7 @@ jobs:
       # For network namespaces and loop devices.
       options: --privileged --init --volume /dev:/dev
     steps:
-      - uses: actions/checkout@v4
+      - uses: actions/checkout@v7
         with:
           # The step `cost` builds an old commit.
           fetch-depth: 0
@@ -43,7 +43,7 @@ jobs:
           key: ${{ matrix.suite }}
           cache-on-failure: true
       # `.ci/install` gets nextest and the linters from conda-forge.
-      - uses: mamba-org/setup-micromamba@v2
+      - uses: mamba-org/setup-micromamba@v3
       # The tests of images mount folders into containers, so the engine must run in here.
       - run: |
           apt-get update && apt-get install -y --no-install-recommends docker.io
