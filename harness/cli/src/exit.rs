@@ -42,15 +42,21 @@ impl From<&RunError> for Exit {
     }
 }
 
-impl From<Exit> for ExitCode {
-    fn from(exit: Exit) -> ExitCode {
-        ExitCode::from(match exit {
+impl Exit {
+    pub(crate) fn code(self) -> u8 {
+        match self {
             Exit::Valid => 0,
             Exit::Invalid => 1,
             Exit::Unknown => 2,
             Exit::Usage => 254,
             Exit::Harness => 255,
-        })
+        }
+    }
+}
+
+impl From<Exit> for ExitCode {
+    fn from(exit: Exit) -> ExitCode {
+        ExitCode::from(exit.code())
     }
 }
 

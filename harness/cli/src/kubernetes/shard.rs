@@ -135,7 +135,13 @@ fn supervise(arguments: &RunArguments) -> io::Result<i32> {
         }
         is_evicted || is_deleted() && !state(RELEASE).exists()
     };
-    Ok(if must_repeat { EVICTED } else { code.unwrap_or(255) })
+    let failure = i32::from(Exit::Harness.code());
+    Ok(match code.unwrap_or(failure) {
+        _ if must_repeat => EVICTED,
+        // The user's command already has the real code, which would make the Job start another pod.
+        code if code == failure && !arguments.detached => Exit::Unknown.code().into(),
+        code => code,
+    })
 }
 
 fn start(arguments: &RunArguments) -> io::Result<Pid> {

@@ -47,6 +47,17 @@ fn manifests_have_the_files_and_flags_but_no_secret() {
 }
 
 #[test]
+fn a_shard_whose_container_has_vanished_starts_again() {
+    // What containerd reports for such a container.
+    const VANISHED: i32 = 255;
+    let folder = tempfile::tempdir().unwrap();
+    let list: Value = print(folder.path(), "test echo").json();
+    let rules = &list["items"].as_array().unwrap().last().unwrap()["spec"]["podFailurePolicy"]["rules"];
+    let final_codes = rules[0]["onExitCodes"]["values"].as_array().unwrap();
+    assert!(final_codes.contains(&json!(1)) && !final_codes.contains(&json!(VANISHED)), "{rules}");
+}
+
+#[test]
 fn a_job_takes_several_systems_along_but_not_their_baseline() {
     let folder = tempfile::tempdir().unwrap();
     run(&folder, "sim echo --seeds 1 --time-limit 1s --out monday").exits(0);
