@@ -228,7 +228,8 @@ fn case(name: &str, outcome: Outcome) -> TestCase {
     let status = match outcome {
         Outcome::Success => TestCaseStatus::success(),
         Outcome::Skipped(reason) => {
-            TestCaseStatus::Skipped { message: Some(xml(&reason)), ty: None, description: None }
+            // GitLab documents only the text of the element, and other readers show its attribute.
+            TestCaseStatus::Skipped { message: Some(xml(&reason)), ty: None, description: Some(xml(&reason)) }
         }
         Outcome::Failure(problem) => non_success(NonSuccessKind::Failure, &problem),
         Outcome::Error(problem) => non_success(NonSuccessKind::Error, &problem),

@@ -43,6 +43,7 @@ fn the_printed_entry_accepts_its_finding_in_every_output() {
         ("known/latest/report.html", "<h1>KNOWN"),
         ("known/latest/junit.xml", r#"errors="0" failures="0""#),
         ("all/junit.xml", r#"<skipped message="known: "#),
+        ("all/junit.xml", r#"">known: "#),
         ("all/summary.md", "## KNOWN"),
         ("all/index.html", "known</span> stale-read, lost-write, lost-update or data-loss after kill"),
     ] {
