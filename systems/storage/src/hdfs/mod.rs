@@ -98,6 +98,9 @@
 //! - A file gets a block when its first pipeline is logged. A client that dies earlier leaves replicas that
 //!   belong to no file.
 //! - A pipeline gets no new DataNode in place of one that failed.
+//! - Heartbeats list the replicas. In HDFS, a DataNode lists them in separate *block reports*.
+//! - Safe mode ends when heartbeats stop reporting unknown replicas. HDFS waits until a configured share of
+//!   all blocks has enough replicas.
 //!
 //! # Try it
 //!
