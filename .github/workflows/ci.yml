@@ -29,9 +29,6 @@ jobs:
       options: --privileged --init --volume /dev:/dev
     steps:
       - uses: actions/checkout@v7
-        with:
-          # The step `cost` builds an old commit.
-          fetch-depth: 0
       # The workspace belongs to another user than the one in the container.
       - run: git config --global --add safe.directory "$GITHUB_WORKSPACE"
       # Ubuntu 24.04 restricts user namespaces, which the tests without root need. A privileged container can allow them.
