@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use rashomon_core::history::Pair;
-use rashomon_core::{Cause, History, HistoryError, Kind, Map, Op, Process, Time, Value, Verdict};
+use rashomon_core::{percentile, Cause, History, HistoryError, Kind, Map, Op, Process, Time, Value, Verdict};
 use serde_json::json;
 
 use crate::archive::Archive;
@@ -306,23 +306,13 @@ impl Gaps {
 }
 
 /// The quantiles 0.5, 0.95, 0.99 and the extremes, in nanoseconds; null for an empty list.
-///
-/// Each quantile `q` is exact: the value at rank `ceil(q * n)` of the sorted list.
 pub(crate) fn quantiles(mut durations: Vec<Duration>) -> Value {
     durations.sort_unstable();
-    let Some(last) = durations.len().checked_sub(1) else { return Value::Null };
-    let at = |per_mille: usize| {
-        let rank = (durations.len() * per_mille).div_ceil(1000).max(1);
-        durations[rank - 1].as_nanos() as u64
-    };
-    json!({
-        "count": durations.len(),
-        "min": at(0),
-        "p50": at(500),
-        "p95": at(950),
-        "p99": at(990),
-        "max": durations[last].as_nanos() as u64,
-    })
+    if durations.is_empty() {
+        return Value::Null;
+    }
+    let at = |percent| percentile(&durations, percent).map(|duration| duration.as_nanos() as u64);
+    json!({ "count": durations.len(), "min": at(0), "p50": at(50), "p95": at(95), "p99": at(99), "max": at(100) })
 }
 
 #[cfg(test)]

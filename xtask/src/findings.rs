@@ -176,7 +176,7 @@ fn with_plan(binary: &Path, finding: &Value, arguments: &Arguments) -> Result<Me
     let found: Vec<_> = tests.iter().filter_map(|(_, finding)| finding.as_ref()).collect();
     let names: BTreeSet<&str> = found.iter().map(|(_, anomaly, _)| anomaly.as_str()).collect();
     let names = names.into_iter().collect::<Vec<_>>().join(", ");
-    let time = runs::median(found.iter().map(|(.., at)| *at).collect()).map(runs::seconds);
+    let time = rashomon_core::median(found.iter().map(|(.., at)| *at).collect()).map(runs::seconds);
     let version = tests.first().and_then(|(run, _)| run.verdict["system_version"].as_str());
     let valid = safe_runs.iter().filter(|(run, _)| run.exit == 0).count();
     let source = field(finding, "source")?;

@@ -193,9 +193,7 @@ pub(crate) fn peer(arguments: &PeerArguments) -> Result<()> {
             }
         }
     };
-    let mut times = round_trips(&mut open()?)?;
-    times.sort_unstable();
-    let median = times[times.len() / 2];
+    let median = rashomon_core::median(round_trips(&mut open()?)?).context("there was no round trip")?;
     let streams = (0..CONNECTIONS).map(|_| open()).collect::<Result<Vec<_>>>()?;
     let threads: Vec<_> =
         streams.into_iter().map(|mut stream| std::thread::spawn(move || round_trips(&mut stream))).collect();

@@ -123,12 +123,6 @@ pub(crate) fn in_parallel<J: Send, R: Send>(
     results.into_iter().map(|result| result.expect("every job was done")).collect()
 }
 
-/// The median.
-pub(crate) fn median<T: Copy + PartialOrd>(mut values: Vec<T>) -> Option<T> {
-    values.sort_by(|one, other| one.partial_cmp(other).expect("a measurement is a number"));
-    values.get(values.len() / 2).copied()
-}
-
 /// Seconds with two decimal places.
 pub(crate) fn seconds(duration: Duration) -> String {
     format!("{:.2} s", duration.as_secs_f64())

@@ -16,6 +16,7 @@ mod seed;
 mod time;
 mod stalls;
 mod share;
+mod percentile;
 
 mod clock;
 mod op;
@@ -67,6 +68,7 @@ mod errors;
 mod excerpt;
 mod exit;
 mod inert;
+mod panic;
 mod parse_error;
 mod plain;
 #[cfg(feature = "schema")]
@@ -105,7 +107,9 @@ pub use membership::MembershipChange;
 pub use names::NodeNames;
 pub use op::{Kind, Op, Phase};
 pub use origin::Origin;
+pub use panic::panic_message;
 pub use parse_error::ParseError;
+pub use percentile::{median, percentile};
 pub use plain::{plain, plain_debug, variant_name};
 pub use point::{
     ArmedPoints, Breakpoint, CallEvent, CrashPoint, MessagePoint, MessageRole, MessageTrap, NodePhase,

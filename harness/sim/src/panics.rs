@@ -8,6 +8,8 @@ use std::collections::BTreeSet;
 use std::panic::{self, AssertUnwindSafe};
 use std::sync::{Mutex, Once};
 
+use rashomon_core::panic_message;
+
 thread_local! {
     static IS_CATCHING: Cell<bool> = const { Cell::new(false) };
     /// The location of the latest caught panic on this thread.
@@ -22,8 +24,7 @@ pub fn catch<T>(code: impl FnOnce() -> T) -> Result<T, String> {
     let result = panic::catch_unwind(AssertUnwindSafe(code));
     IS_CATCHING.replace(was_catching);
     result.map_err(|panic| {
-        let formatted = panic.downcast_ref::<String>().map(String::as_str);
-        let message = formatted.or_else(|| panic.downcast_ref::<&str>().copied()).unwrap_or("no message");
+        let message = panic_message(panic.as_ref());
         match LOCATION.take() {
             Some(location) => format!("it panicked at {location}: {message}"),
             // The location is unknown if the user's code has replaced the panic hook.

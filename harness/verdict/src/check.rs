@@ -14,7 +14,7 @@ use rashomon_checkers::formats::{Format, HistorySource, Reading, read_within};
 use rashomon_checkers::registry::{ExternalChecker, find, is_builtin};
 use rashomon_checkers::{AllOf, Budget, Checker, KeyByKey, check_stream, excerpt, out_of_memory};
 use rashomon_core::figure::Figures;
-use rashomon_core::{Class, History, HistoryError, Validity, Verdict};
+use rashomon_core::{panic_message, Class, History, HistoryError, Validity, Verdict};
 use rashomon_results::{RunFolder, StoreError};
 
 use crate::recovery::{Outcome, RecoveryFacts};
@@ -348,12 +348,7 @@ fn ask_one(checker: &dyn Checker, history: &History, budget: &Budget<'_>) -> Ver
 }
 
 fn failed(checker: &str, panic: &(dyn Any + Send)) -> Verdict {
-    let reason = panic
-        .downcast_ref::<String>()
-        .map(String::as_str)
-        .or_else(|| panic.downcast_ref::<&str>().copied())
-        .unwrap_or("no reason given");
-    Verdict::unknown(checker, format!("the checker failed: {reason}"))
+    Verdict::unknown(checker, format!("the checker failed: {}", panic_message(panic)))
 }
 
 /// Whether a checker of histories reports that the system made no progress.

@@ -129,7 +129,8 @@ fn row(set: &Set, files: &[File]) -> Result<String> {
         let pairs = files.iter().filter_map(|file| Some(file.porcupine?.1 / file.rashomon.checking));
         let mut ratios: Vec<f64> = pairs.collect();
         ratios.sort_by(f64::total_cmp);
-        let (smallest, median) = (ratios.first().context("there is no ratio")?, ratios[ratios.len() / 2]);
+        let at = |percent| rashomon_core::percentile(&ratios, percent).context("there is no ratio");
+        let (smallest, median) = (at(0)?, at(50)?);
         format!(
             "{} | {} | {smallest:.1} | {median:.1}",
             seconds(checks.iter().sum()),

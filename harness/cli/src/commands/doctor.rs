@@ -197,8 +197,7 @@ fn disk() -> Finding {
             file.sync_data()?;
             times.push(begun.elapsed().as_micros());
         }
-        times.sort_unstable();
-        Ok(times[times.len() / 2])
+        Ok(rashomon_core::median(times).unwrap_or_default())
     };
     let result = timed();
     // If the file was never created, the result says so.

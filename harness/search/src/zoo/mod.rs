@@ -10,7 +10,7 @@ use std::collections::BTreeSet;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
-use rashomon_core::{Class, FoundIn, SystemInfo, Validity};
+use rashomon_core::{median, Class, FoundIn, SystemInfo, Validity};
 use rashomon_plan::draw::plan_of;
 use rashomon_plan::{Environment, Mode, Plan, PlanError, PlanFile, Request};
 use rashomon_results::RunVerdict;
@@ -391,11 +391,6 @@ impl Subject {
         }
         Ok(Some(search.with_medians(runs, times)))
     }
-}
-
-fn median<T: Ord + Copy>(mut values: Vec<T>) -> Option<T> {
-    values.sort_unstable();
-    values.get(values.len() / 2).copied()
 }
 
 #[cfg(test)]

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use rashomon_core::Time;
+use rashomon_core::{Time, percentile};
 use serde::Serialize;
 
 use super::operations::{Operations, Outcome, bucket_width, micros};
@@ -59,17 +59,11 @@ pub(crate) fn latency(operations: &Operations, end: Time) -> Latency {
     let mut quantiles = [const { Vec::new() }; 4];
     for mut bucket in times {
         bucket.sort_unstable();
-        for (list, share) in quantiles.iter_mut().zip([0.5, 0.95, 0.99, 1.0]) {
-            list.push(quantile(&bucket, share));
+        for (list, percent) in quantiles.iter_mut().zip([50, 95, 99, 100]) {
+            list.push(percentile(&bucket, percent));
         }
     }
     Latency { width, quantiles, points, ended, drawn }
-}
-
-/// The nearest-rank quantile of a sorted list.
-fn quantile(sorted: &[u64], share: f64) -> Option<u64> {
-    let rank = (sorted.len() as f64 * share).ceil().max(1.0) as usize;
-    sorted.get(rank - 1).copied()
 }
 
 /// The number of operations that ended in each time bucket. An operation that never ended counts at its
@@ -91,18 +85,4 @@ pub(crate) fn rate(operations: &Operations, end: Time) -> Rate {
         counts[operation.outcome as usize][bucket as usize] += 1;
     }
     Rate { width, counts }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn quantiles_are_values_that_occurred() {
-        let hundred: Vec<u64> = (1..=100).collect();
-        let of = |share| quantile(&hundred, share);
-        assert_eq!([of(0.5), of(0.95), of(0.99), of(1.0)], [Some(50), Some(95), Some(99), Some(100)]);
-        assert_eq!(quantile(&[7], 0.5), Some(7));
-        assert_eq!(quantile(&[], 0.5), None);
-    }
 }

@@ -43,7 +43,6 @@ impl Reading {
 
     /// The percentile by nearest rank.
     pub(crate) fn percentile(readings: impl IntoIterator<Item = Reading>, percent: usize) -> Option<Reading> {
-        let ranked = Reading::ranked(readings);
-        ranked.get((ranked.len() * percent).div_ceil(100).checked_sub(1)?).copied()
+        rashomon_core::percentile(&Reading::ranked(readings), percent)
     }
 }

@@ -9,6 +9,7 @@ mod stream;
 
 use std::panic::{AssertUnwindSafe, catch_unwind};
 
+use rashomon_core::{panic_message};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
@@ -44,9 +45,6 @@ fn encode_pairs<K: Data, V: Data>(pairs: impl IntoIterator<Item = (K, V)>) -> Re
 
 /// Turns a panic of the user's code into an error, which fails its task and not its node.
 fn guarded<T>(call: impl FnOnce() -> Result<T, String>) -> Result<T, String> {
-    catch_unwind(AssertUnwindSafe(call)).unwrap_or_else(|panic| {
-        let text = panic.downcast_ref::<String>().map(String::as_str);
-        let text = text.or_else(|| panic.downcast_ref::<&str>().copied()).unwrap_or_default();
-        Err(format!("a function panicked: {text:.200}"))
-    })
+    catch_unwind(AssertUnwindSafe(call))
+        .unwrap_or_else(|panic| Err(format!("a function panicked: {:.200}", panic_message(panic.as_ref()))))
 }
