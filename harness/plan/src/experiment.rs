@@ -57,7 +57,7 @@ impl Plan {
                 RuledOut::Option(name) if self.is_experiment() || has_flag(name) => {
                     let reason = format!("{} cannot apply its option `{name}`: {reason}", self.system.name);
                     return Err(match options.get(name) {
-                        Some(entry) => entry.origin.error_at(&format!("--set {name}"), name, reason),
+                        Some(entry) => entry.origin.error_in_option(name, reason),
                         None => PlanError::of_flags(reason),
                     });
                 }

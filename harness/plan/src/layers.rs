@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use crate::file::line_of;
+use crate::file::{Mistake, line_of};
 use crate::{KindList, Nemesis, PlanError, PlanFile};
 
 /// Who sets the values of a layer. See [`LAYERS`].
@@ -81,15 +81,26 @@ impl Origin {
 
     /// An error in the value of a key whose flag has the same name.
     pub(crate) fn error(&self, key: &str, reason: String) -> PlanError {
-        self.error_at(&format!("--{key}"), &format!("\"{key}\""), reason)
+        self.error_at(&format!("--{key}"), &[key], reason)
     }
 
-    /// An error in the value of this `flag`. In a file, the value is in the first line with `token`.
-    pub(crate) fn error_at(&self, flag: &str, token: &str, reason: String) -> PlanError {
+    /// An error in the nemesis, or in the part of it that this `flag` sets.
+    pub(crate) fn error_in_nemesis(&self, flag: &str, Mistake { path, reason }: Mistake) -> PlanError {
+        let path: Vec<&str> = ["nemesis"].into_iter().chain(path.iter().map(String::as_str)).collect();
+        self.error_at(flag, &path, reason)
+    }
+
+    /// An error in the value of an option of the system.
+    pub(crate) fn error_in_option(&self, name: &str, reason: String) -> PlanError {
+        self.error_at(&format!("--set {name}"), &["options", name], reason)
+    }
+
+    /// An error in the value of this `flag`. In a file, the value is at the end of `path`.
+    pub(crate) fn error_at(&self, flag: &str, path: &[&str], reason: String) -> PlanError {
         match &self.place {
             Place::Flags => PlanError { origin: flag.to_owned(), line: None, reason },
             Place::Text { name, text } => {
-                PlanError { origin: name.clone(), line: line_of(text, token), reason }
+                PlanError { origin: name.clone(), line: line_of(text, path), reason }
             }
             Place::Key(key) => PlanError { reason: format!("`{}`: {reason}", key.reason), ..key.clone() },
             Place::Nowhere => PlanError::of_flags(reason),

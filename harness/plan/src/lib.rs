@@ -62,7 +62,7 @@ pub use machine::Machine;
 pub use measure::Measure;
 pub use mixes::{Mixes, RecordedMix};
 pub use nemesis::{Nemesis, ProbeMatch, RecordedFault, Script, ScriptStep};
-pub use plan::{Plan, Values};
+pub use plan::{Plan, Values, Variation};
 pub use points::{LONG_ROUND, is_first_start, is_removal, round_name};
 pub use random::{AdaptiveOptions, MaxDown, Pacing, Random, Timed};
 pub use request::{Demands, Mode, Request};

@@ -116,7 +116,7 @@ fn parse(name: &str, value: &Value, system: &System, workload: &str) -> Result<(
 }
 
 fn wrong_option(origin: &Origin, name: &str, reason: String) -> PlanError {
-    origin.error_at(&format!("--set workload.{name}"), name, reason)
+    origin.error_at(&format!("--set workload.{name}"), &["workload-options", name], reason)
 }
 
 /// Refuses the default of an option that does not exist, or that is out of range.
@@ -246,6 +246,11 @@ impl Plan {
     /// This plan with the mixes of a run whose plan began to count at `start`.
     pub fn with_mixes_of(&self, spans: &[MixSpan], start: rashomon_core::Time) -> Plan {
         self.with(|plan| plan.mixes = self.mixes.clone().repeating(spans, start))
+    }
+
+    /// This plan without the mixes that a run would change to.
+    pub fn without_changes_of_mix(&self) -> Plan {
+        self.with(|plan| plan.mixes.recorded = Some(Vec::new()))
     }
 
     /// This plan with one mix for the whole run.

@@ -100,23 +100,61 @@ impl Deref for Plan {
     }
 }
 
+/// The values in which a variant may differ from its plan. See [`Values`] for their meaning.
+#[derive(Debug)]
+#[expect(missing_docs, reason = "`Values` describes each")]
+pub struct Variation {
+    pub nodes: u16,
+    pub concurrency: usize,
+    pub rate: u32,
+    pub time_limit: Duration,
+    pub clocks: Clocks,
+    pub nemesis: Nemesis,
+}
+
 impl Plan {
-    /// A variant of this plan, such as that of a control run. Fails unless its size, its length and its
-    /// faults pass the checks of a request.
-    pub fn changed(&self, change: impl FnOnce(&mut Values)) -> Result<Plan, PlanError> {
-        let mut plan = self.clone();
-        change(&mut plan.values);
-        let wrong = |reason| PlanError { origin: "the changed plan".to_owned(), line: None, reason };
-        check::cluster_size(plan.nodes, &plan.system, plan.world.environment).map_err(wrong)?;
-        check::concurrency(plan.concurrency).map_err(wrong)?;
-        if plan.time_limit != self.time_limit {
-            check::time_limit(plan.time_limit).map_err(wrong)?;
+    /// A variant of this plan, such as that of a control run. Fails unless it passes the checks of a request.
+    pub fn changed(&self, change: impl FnOnce(&mut Variation)) -> Result<Plan, PlanError> {
+        let Values { nodes, concurrency, rate, time_limit, clocks, .. } = self.values;
+        let mut variation =
+            Variation { nodes, concurrency, rate, time_limit, clocks, nemesis: self.nemesis.clone() };
+        change(&mut variation);
+        self.varied(variation)
+            .map_err(|reason| PlanError { origin: "the changed plan".to_owned(), line: None, reason })
+    }
+
+    fn varied(&self, variation: Variation) -> Result<Plan, String> {
+        // Every rate and every choice of clocks is valid.
+        let Variation { nodes, concurrency, rate, time_limit, clocks, mut nemesis } = variation;
+        check::cluster_size(nodes, &self.system, self.world.environment)?;
+        check::concurrency(concurrency)?;
+        if time_limit != self.time_limit {
+            check::time_limit(time_limit)?;
         }
-        if plan.nemesis != self.nemesis || plan.nodes != self.nodes {
-            plan.values.nemesis.prefer_custom(&self.system.declared.custom_faults);
-            check::nemesis(&plan.nemesis, plan.cluster()).map_err(|(_, reason)| wrong(reason))?;
+        if nemesis != self.nemesis || nodes != self.nodes {
+            nemesis.prefer_custom(&self.system.declared.custom_faults);
+            check::nemesis(&nemesis, Cluster { nodes, ..self.cluster() }).map_err(|mistake| mistake.reason)?;
         }
-        Ok(plan)
+        let values = Values { nodes, concurrency, rate, time_limit, clocks, nemesis, ..self.values.clone() };
+        Ok(Plan { values, world: Arc::clone(&self.world) })
+    }
+
+    /// A plan that no request gives, for a test of what reads plans. Nothing is checked.
+    #[doc(hidden)]
+    pub fn forged_for_test(&self, change: impl FnOnce(&mut Values)) -> Plan {
+        self.with(change)
+    }
+
+    /// The same plan with the seeded bugs of `other`, which is a plan for the same system. The plans of these
+    /// bugs do not apply.
+    pub fn with_bugs_of(&self, other: &Plan) -> Plan {
+        self.with(|plan| {
+            // The stored plan must name the options that the plan of a bug would otherwise supply.
+            for option in self.system.options.iter().filter(|option| other.options.contains_key(option.name)) {
+                plan.options.entry(option.name).or_insert(option.value(option.default));
+            }
+            plan.bugs.clone_from(&other.bugs);
+        })
     }
 
     /// For changes that cannot make a plan invalid.

@@ -6,7 +6,7 @@ use rashomon_core::{Fault, FaultId, FaultKind, MessageRole, NodePhase, Point, Ta
 
 use crate::file::Mistake;
 use crate::support::Cluster;
-use crate::{Nemesis, Plan, ScriptStep, System, SystemKind};
+use crate::{RecordedFault, Nemesis, Plan, ScriptStep, System, SystemKind};
 
 /// The usual length of a round in a search of a system with several roles.
 pub const LONG_ROUND: Duration = Duration::from_secs(15);
@@ -39,6 +39,15 @@ impl System {
     }
 }
 
+/// A fault of a script or a recording that waits for a point.
+struct NamedPoint {
+    /// The position of the fault in its list.
+    index: usize,
+    id: Option<FaultId>,
+    fault: Fault,
+    point: Point,
+}
+
 impl Nemesis {
     /// Whether any crash may wait for a file operation.
     pub fn has_crash_points(&self) -> bool {
@@ -47,7 +56,7 @@ impl Nemesis {
                 random.adaptive().is_some_and(|options| options.crash_points)
                     && random.kinds.iter().copied().any(FaultKind::takes_crash_point)
             }
-            _ => self.named_points().iter().any(|(.., point)| point.file().is_some()),
+            _ => self.named_points().iter().any(|named| named.point.file().is_some()),
         }
     }
 
@@ -55,32 +64,31 @@ impl Nemesis {
     pub fn has_message_points(&self) -> bool {
         match self {
             Nemesis::Random(random) => !random.round_kinds().is_empty(),
-            _ => self.named_points().iter().any(|(.., point)| point.message().is_some()),
+            _ => self.named_points().iter().any(|named| named.point.message().is_some()),
         }
     }
 
     /// The faults that name a point, each with its id if it has one.
-    fn named_points(&self) -> Vec<(Option<FaultId>, Fault, Point)> {
+    fn named_points(&self) -> Vec<NamedPoint> {
+        let of_step = |(index, step): (usize, ScriptStep)| {
+            Some(NamedPoint { index, id: step.id.map(FaultId), fault: step.fault?, point: step.point? })
+        };
+        let of_recorded = |(index, recorded): (usize, RecordedFault)| {
+            let id = Some(recorded.id_at(index));
+            let fault = recorded.fault.at(Target::Nodes(recorded.disruption.nodes().to_vec()));
+            Some(NamedPoint { index, id, fault, point: recorded.point? })
+        };
         match self {
             Nemesis::Random(_) => Vec::new(),
-            Nemesis::Script(script) => {
-                let steps = script.steps.iter().cloned();
-                steps.filter_map(|step| Some((step.id.map(FaultId), step.fault?, step.point?))).collect()
-            }
-            Nemesis::Recorded(faults) => (0..)
-                .zip(faults.iter().cloned())
-                .filter_map(|(number, recorded)| {
-                    let id = recorded.id_at(number);
-                    let fault = recorded.fault.at(Target::Nodes(recorded.disruption.nodes().to_vec()));
-                    Some((Some(id), fault, recorded.point?))
-                })
-                .collect(),
+            Nemesis::Script(script) => script.steps.iter().cloned().enumerate().filter_map(of_step).collect(),
+            Nemesis::Recorded(faults) => faults.iter().cloned().enumerate().filter_map(of_recorded).collect(),
         }
     }
 
     /// The faults that wait for a point in the first start of a node.
     pub fn first_start_crashes(&self) -> Vec<(Option<FaultId>, Fault, Point)> {
-        self.named_points().into_iter().filter(|(.., point)| is_first_start(Some(point))).collect()
+        let points = self.named_points().into_iter().filter(|named| is_first_start(Some(&named.point)));
+        points.map(|NamedPoint { id, fault, point, .. }| (id, fault, point)).collect()
     }
 }
 
@@ -125,19 +133,21 @@ fn first_start_obstacle(system: &System, nodes: u16) -> Option<&'static str> {
 
 /// Validates the points of a nemesis.
 pub(super) fn check(nemesis: &Nemesis, cluster: Cluster<'_>) -> Result<(), Mistake> {
+    let list = if matches!(nemesis, Nemesis::Script(_)) { "script" } else { "recorded" };
+    let wrong = |index: usize, reason: String| Mistake::at(&[list, &index.to_string(), "point"], reason);
+    let points = nemesis.named_points();
     if nemesis.has_crash_points()
         && let Err(reason) = &cluster.world.crash_points
     {
-        let token = if nemesis.adaptive().is_some() { "\"crash-points\"" } else { "\"point\"" };
-        return Err((token.to_owned(), format!("crash points are not possible: {reason}")));
+        let reason = format!("crash points are not possible: {reason}");
+        return Err(match points.iter().find(|named| matches!(named.point, Point::File(_))) {
+            Some(named) => wrong(named.index, reason),
+            None => Mistake::at(&["crash-points"], reason),
+        });
     }
-    for (_, fault, point) in nemesis.named_points() {
-        let name = match &point {
-            Point::File(point) => &point.operation,
-            Point::Message(point) => &point.name,
-        };
+    for NamedPoint { index, fault, point, .. } in points {
         fits(&point, fault.kind(), cluster)
-            .map_err(|reason| (format!("\"{name}\""), format!("{} at {point}: {reason}", fault.kind())))?;
+            .map_err(|reason| wrong(index, format!("{} at {point}: {reason}", fault.kind())))?;
     }
     Ok(())
 }

@@ -88,7 +88,7 @@ impl AskedScenarios<'_> {
 /// The scenarios of a plan. Impossible ones are left out of `all`, but are an error if they are named.
 pub(crate) fn select(plan: &Plan, asked: &AskedScenarios<'_>) -> Result<Vec<Scenario>, PlanError> {
     let Sourced { value: names, origin } = asked.names;
-    let wrong = |name: &str, reason| Err(origin.error_at("--scenario", &format!("\"{name}\""), reason));
+    let wrong = |name: &str, reason| Err(origin.error_at("--scenario", &["scenarios", name], reason));
     if let Some(group) = names.iter().find(|name| ["all", "none"].contains(&name.as_str())) {
         return wrong(group, format!("`{group}` cannot be combined with other scenarios"));
     }

@@ -492,7 +492,7 @@ fn a_sweep_draws_a_mix_for_some_seeds_but_keeps_what_the_user_has_set() {
 fn every_mix_of_transactions_has_some_with_several_steps() {
     let flags = parse("flags", r#"{"version": 1, "system": "raft"}"#).unwrap();
     let plan = Request::new(flags).resolve_or(1).unwrap();
-    let plan = plan.changed(|new| new.workload = "append".to_owned()).unwrap();
+    let plan = plan.forged_for_test(|new| new.workload = "append".to_owned());
     let mut rng = Seed(1).rng();
     let mixes = (0..100).map(|_| plan.random_mix(&mut rng).to_string());
     let short: Vec<String> = mixes.filter(|mix| mix.contains("transaction-length=1")).collect();

@@ -38,7 +38,7 @@ fn every_scenario_passes_alone_and_has_its_row() {
         let name = &system.name;
         let short = plan(&format!(r#"{{"version": 1, "system": "{name}", "time-limit": "2s", "rate": 50}}"#));
         for scenario in scenarios::supported(&system) {
-            let verdict = check(&short.changed(|new| new.scenarios = vec![scenario]).unwrap());
+            let verdict = check(&short.forged_for_test(|new| new.scenarios = vec![scenario]));
             let has_row = verdict.checkers.iter().any(|row| row.checker == scenario.name());
             assert!(has_row && verdict.class.is_none(), "{name}, {}: {}", scenario.name(), verdict.summary);
         }
@@ -67,7 +67,7 @@ fn runs_of_all_workloads() -> impl Iterator<Item = (String, Plan, SimulatedRun)>
             r#"{{"version": 1, "system": "{name}", "workload": "{workload}", "time-limit": "8s", "rate": 100}}"#
         );
         (0..4).map(move |seed| {
-            let plan = plan(&text).changed(|new| new.seed = Seed(seed)).unwrap();
+            let plan = plan(&text).with_seed(Seed(seed));
             let interrupted = AtomicBool::new(false);
             let run = simulate(Source::Plan(&plan), Limits::default(), false, &mut NoObserver, &interrupted);
             (format!("{name}, {workload}, seed {seed}"), plan, run.unwrap())
@@ -126,7 +126,7 @@ fn most_vacuous_seeds_become_valid_with_backoff() {
     register_systems();
     let flags = PlanFile { system: Some("gfs".to_owned()), ..PlanFile::default() };
     let is_vacuous_without = |plan: &Plan| {
-        let plan = plan.changed(|plan| plan.simulation.backoff_at = None).unwrap();
+        let plan = plan.forged_for_test(|plan| plan.simulation.backoff_at = None);
         check(&plan).is_vacuous()
     };
     let plans: Vec<Plan> =

@@ -47,7 +47,7 @@ pub(super) fn time_limit(limit: Duration) -> Result<(), String> {
 
 pub(super) fn interval(random: &Random) -> Result<(), Mistake> {
     if random.interval().is_some_and(|interval| interval < Duration::from_millis(10)) {
-        return Err(("\"interval\"".into(), "the nemesis interval must be at least 10ms".into()));
+        return Err(Mistake::at(&["interval"], "the nemesis interval must be at least 10ms"));
     }
     Ok(())
 }
@@ -60,17 +60,17 @@ pub(super) fn random_options(
 ) -> Result<(), Mistake> {
     points::check(nemesis, cluster)?;
     if random.late.is_some_and(|late| !(LEAST_LATE..=Duration::from_hours(1)).contains(&late)) {
-        return Err(("\"late\"".into(), "messages can be late by 100ms to an hour".into()));
+        return Err(Mistake::at(&["late"], "messages can be late by 100ms to an hour"));
     }
     if matches!(random.pacing, Pacing::Timed(Timed { at_once: Some(0), .. })) {
-        return Err(("\"at-once\"".into(), "at least one fault must be active at a time".into()));
+        return Err(Mistake::at(&["at-once"], "at least one fault must be active at a time"));
     }
     Ok(())
 }
 
 pub(super) fn kinds(random: &Random, cluster: Cluster<'_>) -> Result<(), Mistake> {
     for &kind in &random.kinds {
-        let wrong = |reason| (format!("\"{kind}\""), reason);
+        let wrong = |reason: String| Mistake::at(&["kinds", kind.name()], reason);
         cluster.allows(kind, Reach::AnyNodes).map_err(wrong)?;
         if random.clients && kind.changes_messages() {
             cluster.allows(kind, Reach::Clients).map_err(wrong)?;
@@ -92,7 +92,8 @@ pub(super) fn nemesis(nemesis: &Nemesis, cluster: Cluster<'_>) -> Result<(), Mis
             let mut ids = BTreeSet::new();
             for (number, fault) in faults.iter().enumerate() {
                 let wrong = |reason| {
-                    ("\"recorded\"".into(), format!("fault {} of those recorded: {reason}", number + 1))
+                    let reason = format!("fault {} of those recorded: {reason}", number + 1);
+                    Mistake::at(&["recorded", &number.to_string()], reason)
                 };
                 recorded(fault, cluster).map_err(wrong)?;
                 let id = fault.id_at(number).0;

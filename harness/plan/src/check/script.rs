@@ -14,13 +14,12 @@ pub(super) fn steps(script: &Script, cluster: Cluster<'_>) -> Result<(), Mistake
     let Cluster { system, .. } = cluster;
     let mut names = BTreeSet::new();
     for (number, step) in script.steps.iter().enumerate() {
-        let wrong = |reason: String| {
-            let token = step
-                .name
-                .as_ref()
-                .map_or_else(|| format!("\"script\"#{number}"), |name| format!("\"{name}\""));
-            (token, format!("step {} of the script: {reason}", number + 1))
+        let index = number.to_string();
+        let wrong_at = |keys: &[&str], reason: String| {
+            let path = [&["script", index.as_str()], keys].concat();
+            Mistake::at(&path, format!("step {} of the script: {reason}", number + 1))
         };
+        let wrong = |reason: String| wrong_at(&[], reason);
         match (&step.fault, step.heal.is_empty()) {
             (None, true) => return Err(wrong("it needs a fault (`do`) or steps to `heal`".into())),
             (Some(_), false) => {
@@ -31,7 +30,7 @@ pub(super) fn steps(script: &Script, cluster: Cluster<'_>) -> Result<(), Mistake
                 for target in fault.targets() {
                     if let Some(reason) = unresolvable(&target, system, script, number) {
                         let reason = format!("the target `{target}` cannot be resolved: {reason}");
-                        return Err((format!("\"{target}\""), wrong(reason).1));
+                        return Err(wrong_at(&["do", "target"], reason));
                     }
                 }
             }

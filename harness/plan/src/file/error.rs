@@ -2,8 +2,19 @@
 
 use thiserror::Error;
 
-/// Why a nemesis is wrong: the token by which its line in a plan file is found, and the reason.
-pub(crate) type Mistake = (String, String);
+/// Why a nemesis is wrong.
+#[derive(Debug)]
+pub(crate) struct Mistake {
+    /// The way from the nemesis to the wrong value, in a plan file.
+    pub(crate) path: Vec<String>,
+    pub(crate) reason: String,
+}
+
+impl Mistake {
+    pub(crate) fn at(path: &[&str], reason: impl Into<String>) -> Mistake {
+        Mistake { path: path.iter().map(|step| (*step).to_owned()).collect(), reason: reason.into() }
+    }
+}
 
 /// An error in a plan.
 #[derive(Clone, Debug, PartialEq, Eq, Error)]

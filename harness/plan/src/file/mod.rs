@@ -1,6 +1,7 @@
 //! The format of plan files: TOML or JSON, with kebab-case keys.
 
 mod error;
+mod lines;
 mod parse;
 
 use std::collections::BTreeMap;
@@ -14,7 +15,8 @@ use crate::derives::{Args, JsonSchema};
 use crate::{MaxDown, Mixes, Nemesis};
 pub(crate) use error::Mistake;
 pub use error::{PlanError, plain};
-pub(crate) use parse::{MAX_PLAN_BYTES, line_of, upgrade};
+pub(crate) use parse::{MAX_PLAN_BYTES, upgrade};
+pub(crate) use lines::{line_at, line_of, offset_of};
 pub use parse::{parse, parse_time, read, read_with_names, resolve_names};
 
 /// The options of a run, from flags, a plan file or the `[defaults]` of a system file.

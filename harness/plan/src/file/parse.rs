@@ -1,4 +1,4 @@
-//! Reads plan files, and finds the line of a value.
+//! Reads plan files.
 
 use std::fs::File;
 use std::path::Path;
@@ -9,6 +9,7 @@ use rashomon_results::store::migration::{self, REPLACED_KEYS};
 use serde::de::DeserializeOwned;
 
 use super::error::without_rust_types;
+use super::lines::{line_at, line_of};
 use super::{PlanError, PlanFile};
 
 /// Maximum size of a plan file or a schedule, in bytes.
@@ -24,7 +25,7 @@ pub fn parse(origin: &str, text: &str) -> Result<PlanFile, PlanError> {
         return deserialize(origin, &current, true).map_err(PlanError::without_line);
     }
     if let Some((key, advice)) = REPLACED_KEYS.into_iter().find(|(key, _)| fields.contains_key(*key)) {
-        let line = line_of(text, &format!("\"{key}\""));
+        let line = line_of(text, &[key]);
         return Err(PlanError { origin: origin.to_owned(), line, reason: advice.to_owned() });
     }
     deserialize(origin, text, is_json)
@@ -35,8 +36,7 @@ fn deserialize<T: DeserializeOwned>(origin: &str, text: &str, is_json: bool) -> 
         return serde_json::from_str(text).map_err(|cause| PlanError::of_json(origin, &cause));
     }
     toml::from_str(text).map_err(|cause| {
-        let before = cause.span().and_then(|span| text.get(..span.start));
-        let line = before.map(|before| before.split('\n').count());
+        let line = cause.span().map(|span| line_at(text, span.start));
         PlanError { origin: origin.to_owned(), line, reason: without_rust_types(cause.message()) }
     })
 }
@@ -51,7 +51,7 @@ pub(crate) fn upgrade(
 ) -> Result<Option<String>, PlanError> {
     // The parser reports a missing version.
     let Some(version) = version else { return Ok(None) };
-    let wrong = |reason| PlanError { origin: origin.to_owned(), line: line_of(text, "\"version\""), reason };
+    let wrong = |reason| PlanError { origin: origin.to_owned(), line: line_of(text, &["version"]), reason };
     format::check_version(name, version).map_err(wrong)?;
     if !is_json(text) {
         return Ok(None);
@@ -101,23 +101,6 @@ pub fn parse_time(text: &str) -> Result<Duration, String> {
     })
 }
 
-fn is_json(text: &str) -> bool {
+pub(super) fn is_json(text: &str) -> bool {
     text.trim_start().starts_with('{')
-}
-
-/// The first line that contains `token`. A token in double quotes also matches a bare key of TOML.
-/// `TOKEN#N` is the table with the index N, if the token names an array of tables.
-pub(crate) fn line_of(text: &str, token: &str) -> Option<usize> {
-    let (token, index) = token.split_once('#').unwrap_or((token, ""));
-    let name =
-        if is_json(text) { None } else { token.strip_prefix('"').and_then(|name| name.strip_suffix('"')) };
-    let has_name = |line: &str| {
-        let code = line.split('#').next().unwrap_or_default();
-        code.split(|c: char| c.is_whitespace() || "=.,'[]{}".contains(c)).any(|word| Some(word) == name)
-    };
-    let has_token =
-        |line: &str| !line.trim_start().starts_with('#') && (line.contains(token) || has_name(line));
-    let mut lines = text.lines().zip(1..).filter(|(line, _)| has_token(line));
-    let mut tables = lines.clone().filter(|(line, _)| line.trim_start().starts_with("[["));
-    index.parse().ok().and_then(|index| tables.nth(index)).or(lines.next()).map(|(_, number)| number)
 }

@@ -137,16 +137,16 @@ pub(super) fn check(nemesis: &Nemesis, layers: &Layers, cluster: Cluster<'_>) ->
     let whole = layers.nemesis().origin;
     let Nemesis::Random(random) = nemesis else {
         return check::nemesis(nemesis, cluster)
-            .map_err(|(token, reason)| whole.error_at("--nemesis", &token, reason));
+            .map_err(|mistake| whole.error_in_nemesis("--nemesis", mistake));
     };
     let interval = layers.interval();
     let origin = if interval.value.is_some() { interval.origin } else { whole };
     check::interval(random)
-        .map_err(|(token, reason)| origin.error_at("--nemesis-interval", &token, reason))?;
+        .map_err(|mistake| origin.error_in_nemesis("--nemesis-interval", mistake))?;
     check::random_options(nemesis, random, cluster)
-        .map_err(|(token, reason)| whole.error_at("--nemesis", &token, reason))?;
+        .map_err(|mistake| whole.error_in_nemesis("--nemesis", mistake))?;
     check::kinds(random, cluster)
-        .map_err(|(token, reason)| layers.kinds().origin.error_at("--nemesis", &token, reason))
+        .map_err(|mistake| layers.kinds().origin.error_in_nemesis("--nemesis", mistake))
 }
 
 /// The default time limit. For the adaptive nemesis, this is a generous upper bound that lets every trial

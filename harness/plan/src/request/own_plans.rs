@@ -30,7 +30,7 @@ fn of_bugs(layers: &Layers, system: &System, mode: Mode) -> Result<Vec<Layer>, P
     let Sourced { value: names, origin } = layers.list(|fields| &fields.bugs);
     let mut plans = Vec::new();
     for (position, name) in names.iter().enumerate() {
-        let wrong = |reason| Err(origin.error_at("--bug", name, reason));
+        let wrong = |reason| Err(origin.error_at("--bug", &["bugs", name], reason));
         let Some(bug) = system.bugs.iter().find(|bug| bug.name == name) else {
             return wrong(unknown_of("bug", name, &system.name, system.bugs.iter().map(|bug| bug.name)));
         };

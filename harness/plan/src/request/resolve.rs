@@ -25,20 +25,18 @@ impl Request {
             return without_faults.resolve(seed.0).map(Plan::by_hand);
         }
         let (system, layers) = self.subject(seed)?;
-        let asked = self.resolve_with(&system, layers.clone(), seed, None)?;
+        let asked = self.resolve_with(&system, layers.clone(), seed, Mode::Test, None)?;
         // A seed may draw the number of nodes, so only this plan can keep to an option that depends on it.
         asked.check_options(&layers.table(|fields| &fields.options))?;
-        let mut drawn = match self.mode {
+        let (mode, mut drawn) = match self.mode {
             Mode::Test | Mode::Shell => return Ok(asked),
-            _ if self.is_search(&system) => draw::for_search(&asked),
-            _ => draw::for_sweep(&asked, self.time_limit()),
+            Mode::Sweep if !system.kind.is_black_box() => {
+                (Mode::Sweep, draw::for_sweep(&asked, self.time_limit()))
+            }
+            Mode::Sweep | Mode::Search => (Mode::Search, draw::for_search(&asked)),
         };
         drawn.workload = drawn.workload.map(|drawn| self.preferred_workload.clone().unwrap_or(drawn));
-        self.resolve_with(&system, layers, seed, Some(drawn))
-    }
-
-    fn is_search(&self, system: &System) -> bool {
-        self.mode == Mode::Search || self.mode == Mode::Sweep && system.kind.is_black_box()
+        self.resolve_with(&system, layers, seed, mode, Some(drawn))
     }
 
     /// Adds the lower layers to those of the user, and makes their plan in the world that suits it.
@@ -47,13 +45,9 @@ impl Request {
         system: &Arc<System>,
         mut layers: Layers,
         seed: Seed,
+        mode: Mode,
         drawn: Option<PlanFile>,
     ) -> Result<Plan, PlanError> {
-        let mode = match drawn {
-            None => Mode::Test,
-            Some(_) if self.is_search(system) => Mode::Search,
-            Some(_) => Mode::Sweep,
-        };
         own_plans::add(&mut layers, system, mode)?;
         let system = &Arc::clone(system).with_options(&values(&layers.table(|fields| &fields.options)));
         if let Some(drawn) = drawn {
@@ -113,7 +107,8 @@ fn plan(
 
     let Sourced { value: simulation, origin } = layers.get(|fields| fields.simulation);
     let simulation = simulation.unwrap_or_default();
-    simulation.timing.validate().map_err(|error| origin.error("timing", error.to_string()))?;
+    let timing = simulation.timing.validate();
+    timing.map_err(|error| origin.error_at("--timing", &["simulation", "timing"], error.to_string()))?;
 
     let values = Values {
         system: Arc::clone(system),
@@ -206,7 +201,7 @@ pub(crate) fn isolation(
 /// Checks the name and the value of each option of the system.
 fn options(options: &Table<'_, Value>, system: &System) -> Result<Map<String, Value>, PlanError> {
     for (name, Sourced { value, origin }) in options {
-        let wrong = |reason| origin.error_at(&format!("--set {name}"), name, reason);
+        let wrong = |reason| origin.error_in_option(name, reason);
         let Some(option) = system.options.iter().find(|option| option.name == *name) else {
             let known = system.options.iter().map(|option| option.name);
             return Err(wrong(unknown_of("option", name, &system.name, known)));

@@ -28,7 +28,7 @@ impl Request {
         } else if let Some((name, entry)) = layers.table(|fields| &fields.settings).first_key_value() {
             let reason =
                 format!("{} has no system file with `settings`; its plan takes `options`", system.name);
-            return Err(entry.origin.error_at("--set", name, reason));
+            return Err(entry.origin.error_at("--set", &["settings", name], reason));
         }
         add_defaults(&mut layers, &system)?;
         Ok((system, layers))
@@ -39,15 +39,14 @@ impl Request {
         let Sourced { value: Some(name), origin } = layers.get(|fields| fields.system.as_deref()) else {
             let reason = format!("no system is named; there are: {}", registry::names().join(", "));
             let lowest = layers.iter().last().expect("a request has its flags");
-            // The empty token matches the first line of a file.
-            return Err(lowest.origin.error_at("command line", "", reason));
+            return Err(lowest.origin.error_at("command line", &[], reason));
         };
         if registry::is_program(name) {
             let settings = values(&layers.table(|fields| &fields.settings));
             return (self.machine.read_program)(name, &settings).map(Arc::new);
         }
         let system = registry::system(name).map_err(|_| {
-            origin.error_at("command line", name, registry::unknown("system", name, registry::names()))
+            origin.error_at("command line", &["system"], registry::unknown("system", name, registry::names()))
         })?;
         let is_black_box = layers.iter().any(|layer| layer.fields.black_box);
         Ok(Arc::new(if is_black_box { System::black_box(&system) } else { system.into() }))
@@ -87,8 +86,8 @@ pub(crate) fn add_defaults(layers: &mut Layers, system: &System) -> Result<(), P
         let reason =
             format!("{name} has only [tests]; scenarios and measurements need the requests of a [client]");
         return Err(match fields.measure {
-            Some(_) => origin.error_at("command line", "\"measure\"", reason),
-            None => origin.error_at("--scenario", "\"scenarios\"", reason),
+            Some(_) => origin.error_at("command line", &["measure"], reason),
+            None => origin.error_at("--scenario", &["scenarios"], reason),
         });
     }
     Ok(())

@@ -15,7 +15,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::value::RawValue;
 
 use super::{Schedule, ScheduledOp};
-use crate::file::{MAX_PLAN_BYTES, line_of, upgrade};
+use crate::file::{MAX_PLAN_BYTES, line_at, line_of, offset_of, upgrade};
 use crate::{
     Environment, Machine, Nemesis, PlanError, PlanFile, RecordedFault, Request, check, exists, plain,
     registry,
@@ -120,7 +120,7 @@ fn parse_current(origin: &str, text: &str, machine: Machine) -> Result<Schedule,
     if file.ops.len() > MAX || file.messages.len() > MAX {
         return Err(wrong(1, format!("more than {MAX} ops or messages")));
     }
-    let line = |raw: &RawValue| line_at(text, raw);
+    let line = |raw: &RawValue| line_at(text, offset_of(text, raw));
     let flags: PlanFile =
         entry(file.plan).map_err(|(below, reason)| wrong(line(file.plan) + below, reason))?;
     if file.generated
@@ -133,7 +133,7 @@ fn parse_current(origin: &str, text: &str, machine: Machine) -> Result<Schedule,
     }
     if flags.nemesis.is_some() && !(file.generated && file.faults.is_empty()) {
         let reason = "the faults of a schedule stand in its `faults`, not in its plan".to_owned();
-        return Err(wrong(line_of(text, "\"nemesis\"").unwrap_or(1), reason));
+        return Err(wrong(line_of(text, &["plan", "nemesis"]).unwrap_or(1), reason));
     }
     let flags = PlanFile { nemesis: flags.nemesis.or(Some(Nemesis::Recorded(Vec::new()))), ..flags };
     let options = flags.options.clone();
@@ -203,12 +203,6 @@ fn parse_current(origin: &str, text: &str, machine: Machine) -> Result<Schedule,
 fn entry<'a, T: Deserialize<'a>>(raw: &'a RawValue) -> Result<T, (usize, String)> {
     serde_json::from_str(raw.get())
         .map_err(|error| (error.line().saturating_sub(1), plain(&error.to_string())))
-}
-
-/// The line on which a piece of the text begins.
-fn line_at(text: &str, piece: &RawValue) -> usize {
-    let offset = (piece.get().as_ptr() as usize).saturating_sub(text.as_ptr() as usize).min(text.len());
-    text.get(..offset).unwrap_or_default().matches('\n').count() + 1
 }
 
 impl Schedule {

@@ -84,7 +84,7 @@ fn a_seed_gives_the_same_run_every_time() {
 fn encoding_messages_and_records_changes_nothing() {
     for seed in 0..cases(1).into() {
         let [plain, encoded] = [false, true].map(|through_json| {
-            let plan = all_faults(seed).changed(|plan| plan.simulation.through_json = through_json).unwrap();
+            let plan = all_faults(seed).forged_for_test(|plan| plan.simulation.through_json = through_json);
             text(&run(&plan, false))
         });
         assert!(plain == encoded, "seed {seed}");

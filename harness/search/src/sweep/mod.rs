@@ -85,7 +85,7 @@ mod tests {
             "nemesis": {"kinds": ["loss"]}}"#;
         let named: PlanFile = rashomon_plan::parse("plan", text).unwrap();
         let plan = |flags| Request::new(flags).resolve(1).unwrap();
-        let drawn = plan(named.clone()).changed(|plan| plan.has_drawn_faults = true).unwrap();
+        let drawn = plan(named.clone()).forged_for_test(|plan| plan.has_drawn_faults = true);
         let mut verdict = check(&drawn);
         assert!(swept_case(&drawn, &verdict).missed_drawn_fault, "{}", verdict.summary);
         assert!(!swept_case(&plan(named.clone()), &verdict).missed_drawn_fault);

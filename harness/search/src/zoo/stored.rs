@@ -91,7 +91,7 @@ fn verify(subject: &Subject, line: &str) -> Result<(), String> {
     if schedule.plan.bugs.is_empty() {
         return Ok(());
     }
-    schedule.plan = schedule.plan.changed(|plan| plan.bugs.clear()).unwrap();
+    schedule.plan = schedule.plan.forged_for_test(|plan| plan.bugs.clear());
     let verdict = repeat(&schedule);
     require(verdict.valid != Validity::Invalid, "no violation without the bug", &verdict)
 }

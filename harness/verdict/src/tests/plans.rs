@@ -20,11 +20,10 @@ fn plan(info: &SystemInfo) -> Plan {
 
 fn with_faults(random: Random) -> Plan {
     plan(&SYSTEM)
-        .changed(|new| {
+        .forged_for_test(|new| {
             Arc::make_mut(&mut new.system).roles[0].operational_faults.clone_from(&random.kinds);
             new.nemesis = Nemesis::Random(random);
         })
-        .unwrap()
 }
 
 fn rules(plan: &Plan) -> Rules {
@@ -50,7 +49,7 @@ fn a_process_may_restart_in_a_scenario_or_under_a_fault_that_can_end_it() {
         assert_eq!(rules(&plan(kind)).may_restart, may_restart, "{kind}");
     }
     assert!(
-        rules(&plan(FaultKind::Pause).changed(|new| new.scenarios = vec![Scenario::Failover]).unwrap())
+        rules(&plan(FaultKind::Pause).forged_for_test(|new| new.scenarios = vec![Scenario::Failover]))
             .may_restart
     );
 }
@@ -61,8 +60,7 @@ fn clients_should_stop_at_a_time_limit_that_the_user_has_set_unless_the_run_is_m
     {
         let measure = is_measured.then(Measure::default);
         let plan = plan(&SYSTEM)
-            .changed(|new| (new.measure, new.clocks.is_time_limit_set) = (measure, is_set))
-            .unwrap();
+            .forged_for_test(|new| (new.measure, new.clocks.is_time_limit_set) = (measure, is_set));
         assert_eq!(rules(&plan).time_limit.is_some(), has_limit);
     }
 }
@@ -124,7 +122,7 @@ fn the_invariants_that_a_run_does_not_check_are_skipped() {
     let system = Arc::new(System::new(SystemKind::Reference(AnySystem::of::<Idle>()), &SYSTEM));
     let checked = &system.invariants()[..1];
     assert_eq!(
-        Rules::of(&plan(&SYSTEM).changed(|new| new.system = system).unwrap(), &[], checked)
+        Rules::of(&plan(&SYSTEM).forged_for_test(|new| new.system = system), &[], checked)
             .skipped_invariants,
         ["timely"]
     );

@@ -8,7 +8,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use rashomon_core::generator::MixOption;
 use rashomon_core::{FabricKind, Map, NodeId, Roles, RuledOut, Serves, Value};
-use rashomon_plan::{Plan, PlanError, Values};
+use rashomon_plan::{Plan, PlanError};
 use rashomon_results::comparison::{Condition, Size};
 use rashomon_results::{CommandLine, counted, untested};
 use serde_json::json;
@@ -214,7 +214,7 @@ impl Planned {
             })?;
             let with_bug = request.under(treatment.nemesis.clone()).resolve(usual.seed.0);
             let with_bug = with_bug.map_err(|error| blame("--bug", "--vary bug", error))?;
-            plan = plan.changed(|plan| add_bugs(plan, &with_bug))?;
+            plan = plan.with_bugs_of(&with_bug);
         }
 
         let mut flags = column.flags.clone();
@@ -265,15 +265,6 @@ fn size(column: &Column, plan: &Plan) -> Size {
         roles: roles.iter().map(|(role, nodes)| (role.name.clone(), nodes.len())).collect(),
         internal_roles: internal.map(|(role, _)| role.name.clone()).collect(),
     }
-}
-
-/// Enables the bugs of `other`, and takes nothing else from that plan.
-fn add_bugs(plan: &mut Values, other: &Plan) {
-    // The stored plan must name the options that the plan of a bug would otherwise supply.
-    for option in plan.system.options.iter().filter(|option| other.options.contains_key(option.name)) {
-        plan.options.entry(option.name).or_insert(option.value(option.default));
-    }
-    plan.bugs.clone_from(&other.bugs);
 }
 
 /// The fields and options of a plan that should be the same in all columns, by their names.

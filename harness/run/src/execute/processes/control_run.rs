@@ -145,10 +145,9 @@ fn without(
         // Later faults belong to scenarios, which the plan repeats by itself.
         recorded.at <= tested && (!is_suspect || kind.ends_process())
     });
-    original.changed(|plan| {
-        if suspects.contains(&ToleranceRule::HeavyMix) {
-            plan.mixes.recorded = Some(Vec::new());
-        }
+    let is_mix_suspect = suspects.contains(&ToleranceRule::HeavyMix);
+    let base = if is_mix_suspect { &original.without_changes_of_mix() } else { original };
+    base.changed(|plan| {
         // This may exceed the original limit, if faults have waited for a recovery.
         plan.time_limit = tested + Duration::from_secs(1);
         plan.nemesis = Nemesis::Recorded(faults);

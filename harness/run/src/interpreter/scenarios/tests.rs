@@ -26,8 +26,7 @@ fn try_plan(system: &str, fields: &str) -> Result<Plan, PlanError> {
 fn plan(system: &str, scenario: Scenario, seed: u64) -> Plan {
     try_plan(system, &format!(r#""seed": {seed}"#))
         .unwrap()
-        .changed(|new| new.scenarios = vec![scenario])
-        .unwrap()
+        .forged_for_test(|new| new.scenarios = vec![scenario])
 }
 
 fn simulated(source: Source<'_>) -> SimulatedRun {
@@ -42,7 +41,7 @@ fn verdict(plan: &Plan) -> RunVerdict {
 fn finds(anomaly: &str, system: &str, scenario: Scenario, change: fn(&mut Values)) {
     let finding = Finding { checker: scenario.name().to_owned(), anomaly: anomaly.to_owned() };
     let is_found = |seed| {
-        let plan = plan(system, scenario, seed).changed(change).unwrap();
+        let plan = plan(system, scenario, seed).forged_for_test(change);
         finding.among(&verdict(&plan).checkers).next().is_some()
     };
     assert!((0..8).any(is_found), "{system} passes without {finding}");
@@ -97,7 +96,7 @@ fn decommission_shows_data_that_stays_on_removed_nodes() {
     let loses_data = |seed| {
         // Nodes get no time to hand over their keys.
         let at_once = |plan: &mut Values| Arc::make_mut(&mut plan.system).settle = Duration::ZERO;
-        let plan = plan("dynamo", Scenario::Decommission, seed).changed(at_once).unwrap();
+        let plan = plan("dynamo", Scenario::Decommission, seed).forged_for_test(at_once);
         verdict(&plan).class == Some(Class::Safety)
     };
     assert!((0..20).any(loses_data));
@@ -107,7 +106,7 @@ fn decommission_shows_data_that_stays_on_removed_nodes() {
 fn repeated_faults_count_as_those_of_the_plan() {
     let plan = plan("paxos", Scenario::RepeatedFaults, 1);
     let injected = |plan: &Plan| verdict(plan).coverage.iter().map(|fault| fault.injected).sum::<u64>();
-    assert!(injected(&plan) >= injected(&plan.changed(|new| new.scenarios = Vec::new()).unwrap()) + 8);
+    assert!(injected(&plan) >= injected(&plan.with_scenarios(&[])) + 8);
 }
 
 #[test]

@@ -727,8 +727,7 @@ fn a_slow_first_start_lengthens_only_a_default_recovery_timeout() {
     let text = r#"{"version":1,"system":"raft","black-box":true,"time-limit":"2s","rate":10,"nemesis":{"kinds":[]}}"#;
     let fails = |is_adaptive| {
         let plan = plan(text)
-            .changed(|plan| Arc::make_mut(&mut plan.system).recovery.is_adaptive = is_adaptive)
-            .unwrap();
+            .forged_for_test(|plan| Arc::make_mut(&mut plan.system).recovery.is_adaptive = is_adaptive);
         let mut world = FakeWorld::new(|now, call| {
             let is_down = (MS * 41_000..MS * 100_000).contains(&now.since(Time::ZERO));
             Some((MS, if is_down { Outcome::Fail("refused".into()) } else { reply(call) }))

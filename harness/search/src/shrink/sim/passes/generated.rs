@@ -10,7 +10,7 @@ use std::time::Duration;
 use rashomon_core::Scenario;
 use rashomon_core::generator::Mix;
 use rashomon_plan::schedule::Schedule;
-use rashomon_plan::{Nemesis, RecordedFault, Values};
+use rashomon_plan::{Nemesis, RecordedFault, Variation};
 
 use super::super::search::Shrinker;
 use super::{faults, fewer_faults};
@@ -73,7 +73,7 @@ fn smaller(current: &Schedule) -> Vec<Schedule> {
             [Mix::default()].into_iter().chain(fewer).map(|mix| Schedule::generated(plan.with_mix(mix))),
         );
     }
-    let changed = |change: &dyn Fn(&mut Values)| plan.changed(change).ok().map(Schedule::generated);
+    let changed = |change: &dyn Fn(&mut Variation)| plan.changed(change).ok().map(Schedule::generated);
     for eighths in [1, 2, 4, 6] {
         let time_limit = Duration::from_millis((plan.time_limit * eighths / 8).as_millis() as u64);
         let rate = plan.rate / 8 * eighths;
