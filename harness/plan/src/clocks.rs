@@ -16,6 +16,7 @@ pub const TIME_TOLERANCE: Duration = Duration::from_millis(100);
 
 /// What decides the clock of each time in a plan.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+#[expect(clippy::struct_excessive_bools, reason = "they are independent of each other")]
 pub struct Clocks {
     /// Whether all times count active time, also those that the user has set.
     pub stretch: bool,
@@ -23,6 +24,8 @@ pub struct Clocks {
     pub is_time_limit_set: bool,
     /// Whether the user has set the interval of random faults.
     pub is_interval_set: bool,
+    /// Whether the faults come with the system, as in the plan of a seeded bug.
+    pub are_faults_built_in: bool,
 }
 
 impl Clocks {
@@ -35,6 +38,7 @@ impl Clocks {
             is_time_limit_set: layers.get(|fields| fields.time_limit).origin.is_user(),
             is_interval_set: layers.interval().value.is_some()
                 || has_own_interval && layers.kinds().value.is_none(),
+            are_faults_built_in: layers.kinds().origin.is_built_into_system(),
         }
     }
 }
@@ -60,12 +64,12 @@ impl Plan {
     /// Whether the times of faults count active time.
     pub fn stretches_faults(&self) -> bool {
         match &self.nemesis {
-            Nemesis::Script(_) | Nemesis::Recorded(_) => self.clocks.stretch,
             Nemesis::Random(random) if random.adaptive().is_some() => true,
             Nemesis::Random(_) if self.clocks.is_interval_set => self.clocks.stretch,
-            // The default interval lets each kind of fault fit into the time limit, so it needs the same
+            Nemesis::Script(_) | Nemesis::Recorded(_) if !self.clocks.are_faults_built_in => self.clocks.stretch,
+            // The times that Rashomon chooses let the faults fit into the time limit, so they need the same
             // clock.
-            Nemesis::Random(_) => self.stretches_time_limit(),
+            Nemesis::Random(_) | Nemesis::Script(_) | Nemesis::Recorded(_) => self.stretches_time_limit(),
         }
     }
 }

@@ -74,6 +74,11 @@ impl Origin {
         self.is_command() || self.layer == LayerKind::Defaults
     }
 
+    /// Whether the value is from a plan that comes with a reference system.
+    pub(crate) fn is_built_into_system(&self) -> bool {
+        matches!(self.layer, LayerKind::Bug | LayerKind::Behaviour | LayerKind::Flaw)
+    }
+
     /// Whether the value is the same for all seeds, and no built-in default.
     pub(crate) fn is_fixed(&self) -> bool {
         !matches!(self.layer, LayerKind::Seed | LayerKind::BuiltIn)

@@ -105,7 +105,7 @@ impl Rules {
             expected_errors: system.declared.expected_errors,
             // The clients of a measured run go on until the system has recovered.
             time_limit: (plan.clocks.is_time_limit_set && plan.measure.is_none()).then_some(plan.time_limit),
-            stretch: plan.clocks.stretch,
+            stretch: plan.stretches_time_limit() && plan.stretches_faults(),
             is_program: system.kind.is_program(),
             speaks_maelstrom: system.speaks_maelstrom(),
             is_durable: system.durable,

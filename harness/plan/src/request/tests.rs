@@ -99,3 +99,17 @@ fn a_change_that_makes_a_plan_wrong_is_refused() {
     assert!(plan.changed(|plan| plan.nodes = 1).unwrap_err().reason.contains("at least two nodes"));
     assert!(plan.changed(|plan| plan.time_limit = Duration::ZERO).is_err());
 }
+
+#[test]
+fn the_script_of_a_seeded_bug_counts_active_time_unless_the_user_sets_a_time() {
+    crate::register_systems();
+    let stretches = |keys: &str| {
+        let text = format!("version = 1\nsystem = 'raft'\nbugs = ['local-read']\n{keys}");
+        let plan = Request::new(crate::parse("plan", &text).unwrap()).resolve(1).unwrap();
+        assert!(matches!(plan.nemesis, Nemesis::Script(_)));
+        plan.stretches_faults()
+    };
+    assert!(stretches(""));
+    assert!(!stretches("time-limit = '30s'"));
+    assert!(!stretches("nemesis.script = [{ at = '1s', do = { fault = 'kill' } }]"));
+}
