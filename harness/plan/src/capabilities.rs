@@ -103,7 +103,7 @@ impl Capabilities {
             world.threads = (machine.check_threads)().map_err(Cow::Owned);
             world.clocks = (machine.check_clocks)().map_err(Cow::Owned);
         }
-        if fabric == FabricKind::Loopback && !system.speaks_maelstrom() {
+        if fabric == FabricKind::Loopback && !system.conventions().uses_pipes {
             world.client_links = Err(Cow::Borrowed(
                 "on the loopback network, requests of clients do not pass the harness; they do with `--fabric tun`, and in a simulation",
             ));

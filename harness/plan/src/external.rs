@@ -41,7 +41,8 @@ pub struct ProgramInfo {
     pub needs_tun: bool,
     /// Whether its nodes cannot be reached from that network, like hosts and pods.
     pub needs_loopback: bool,
-    /// Whether its nodes speak Maelstrom's protocol, so that all their messages pass the harness.
+    /// Whether its nodes speak Maelstrom's protocol. Code asks for the [`Conventions`](crate::Conventions) that
+    /// follow from it.
     pub speaks_maelstrom: bool,
     /// Whether the file sets `settle`.
     pub(crate) has_settle: bool,

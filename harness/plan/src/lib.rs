@@ -23,6 +23,7 @@ mod check;
 mod availability;
 mod avoidance;
 mod clocks;
+mod conventions;
 mod derives;
 pub mod draw;
 mod experiment;
@@ -49,6 +50,7 @@ pub use avoidance::Avoidance;
 pub use capabilities::Environment;
 pub use check::{LEAST_LATE, exists};
 pub use clocks::{Clocks, PlannedTime, TIME_TOLERANCE};
+pub use conventions::Conventions;
 pub use external::{CustomWorkloadInfo, ExternalProgram, ProgramInfo, ValueCodec};
 pub use file::{
     PlanError, PlanFile, Simulation, parse, parse_time, plain, read, read_with_names, resolve_names,

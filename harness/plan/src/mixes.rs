@@ -206,8 +206,7 @@ impl Plan {
         (kind.is_program() || kind.is_reference_as_black_box())
             && self.has_clients()
             && self.measure.is_none()
-            // Faults on a timer are a test as in Maelstrom, whose exercises are graded by its steady load.
-            && (!self.system.speaks_maelstrom() || self.nemesis.adaptive().is_some())
+            && (!self.system.conventions().has_steady_load || self.nemesis.adaptive().is_some())
             && self.mixes.recorded.as_ref().is_none_or(|recorded| !recorded.is_empty())
     }
 

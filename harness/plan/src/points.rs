@@ -30,7 +30,7 @@ pub fn is_first_start(point: Option<&Point>) -> bool {
 impl System {
     /// Whether the harness gets each message as a whole, and not as a part of a TCP connection.
     pub fn has_whole_messages(&self) -> bool {
-        !self.kind.is_program() || self.speaks_maelstrom()
+        !self.kind.is_program() || self.conventions().uses_pipes
     }
 
     /// The smallest cluster of this system in which a kind of fault can reveal a bug.

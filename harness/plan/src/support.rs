@@ -60,7 +60,7 @@ impl Cluster<'_> {
         let (name, spec) = (&system.name, kind.spec());
         let is_small = nodes < system.min_nodes(kind);
         // A program for Maelstrom need not say that it stores its state. A user who names a fault says so.
-        let may_be_durable = system.speaks_maelstrom();
+        let may_be_durable = system.conventions().has_gentle_defaults;
         let mut all = Vec::new();
         let mut add = |cause, reason: String| all.push(Obstacle { cause, reason });
         if let Some(reason) = lacking_role(kind, system, world) {
@@ -110,7 +110,7 @@ impl Cluster<'_> {
                 format!("{kind} would lose the data of {name}, which has `durable = false`; {advice}");
             add(if loses_all { Cause::Unpromised } else { Cause::Pointless }, reason);
         }
-        if kind == FaultKind::Duplicate && system.speaks_maelstrom() {
+        if kind == FaultKind::Duplicate && system.conventions().has_gentle_defaults {
             add(Cause::Pointless, "Maelstrom's network delivers no message twice".into());
         }
         if is_small {
@@ -166,7 +166,7 @@ fn lacking_role(kind: FaultKind, system: &System, world: &Capabilities) -> Optio
             format!("{kind} needs `upgrade-to` in the system file, with the name of a variant")
         }
         FaultKind::Membership if program.is_some() => format!("{kind} needs a role with `join` and `leave`"),
-        _ if kind.is_connection() && system.speaks_maelstrom() => {
+        _ if kind.is_connection() && system.conventions().uses_pipes => {
             format!("{kind} needs TCP, and the nodes of {} use pipes", system.name)
         }
         _ if kind.is_connection() => format!("{kind} needs TCP, and the nodes of {} use UDP", system.name),

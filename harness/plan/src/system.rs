@@ -264,7 +264,7 @@ impl System {
 
     /// The nodes of a cluster of this size, in order. Those of a program for Maelstrom begin with `n0`.
     pub fn node_ids(&self, count: u16) -> Vec<NodeId> {
-        NodeId((!self.speaks_maelstrom()).into()).and_following(count)
+        self.conventions().first_node.and_following(count)
     }
 
     /// The names of the nodes, if this is a program with several roles.

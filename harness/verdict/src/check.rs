@@ -210,7 +210,7 @@ fn durability(Facts { rules, record, .. }: &Facts) -> Option<Durability> {
     let has_failed = record.observations.iter().any(|seen| seen.exemption().is_none())
         || record.failed_recoveries.iter().any(is_missed);
     // Maelstrom's totally available stores may never show a write at another node.
-    let keeps_memory = is_program && !rules.speaks_maelstrom && !rules.may_restart && !has_failed;
+    let keeps_memory = is_program && !rules.conventions().is_judged_at_end && !rules.may_restart && !has_failed;
     (is_needed && (rules.is_durable || keeps_memory) && !record.final_reads.is_empty()).then(|| Durability {
         final_reads: record.final_reads.clone(),
         isolation,

@@ -48,8 +48,7 @@ pub(crate) fn with_findings(
         evidence: &RunEvidence { folder, run, cache: RefCell::default() },
     };
     let mut verdict = triage.apply(verdict, control_run);
-    if rules.speaks_maelstrom {
-        // Such a program usually has no system file that could take an entry.
+    if rules.conventions().lacks_system_file {
         verdict.findings.iter_mut().for_each(|finding| finding.entry = None);
     }
     verdict

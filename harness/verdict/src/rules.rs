@@ -9,7 +9,7 @@ use rashomon_checkers::isolation::Level;
 use rashomon_core::{
     AnyProbe, FaultKind, FaultName, Invariant, NodeId, NodeNames, Origin, Role, RoleInfo, Roles,
 };
-use rashomon_plan::{Availability, KnownEntry, Plan};
+use rashomon_plan::{Conventions, Availability, KnownEntry, Plan};
 use serde::{Deserialize, Serialize};
 
 use crate::Record;
@@ -107,7 +107,7 @@ impl Rules {
             time_limit: (plan.clocks.is_time_limit_set && plan.measure.is_none()).then_some(plan.time_limit),
             stretch: plan.stretches_time_limit() && plan.stretches_faults(),
             is_program: system.kind.is_program(),
-            speaks_maelstrom: system.speaks_maelstrom(),
+            speaks_maelstrom: system.declared.speaks_maelstrom,
             is_durable: system.durable,
             may_restart: !plan.scenarios.is_empty()
                 || kinds.iter().any(|kind| kind.ends_process() || kind.is_custom() || kind.is_connection()),
@@ -157,10 +157,14 @@ impl Rules {
             .any(|entry| anomaly.is_none_or(|name| entry.names(name)) && entry.fault.is_none_or(&has_fault))
     }
 
+    pub(crate) fn conventions(&self) -> Conventions {
+        Conventions::of(self.speaks_maelstrom)
+    }
+
     /// The nodes, in order.
     pub(crate) fn nodes(&self) -> Vec<NodeId> {
         let count = self.roles.iter().map(|(_, count)| *count).fold(0, u16::saturating_add);
-        NodeId((!self.speaks_maelstrom).into()).and_following(count)
+        self.conventions().first_node.and_following(count)
     }
 
     /// The roles of the nodes, if the system is an external program.
@@ -205,7 +209,7 @@ impl Guarantees {
     pub fn of(plan: &Plan) -> Guarantees {
         Guarantees {
             is_black_box: plan.system.kind.is_black_box(),
-            may_avoid_faults: plan.system.speaks_maelstrom(),
+            may_avoid_faults: plan.system.conventions().may_avoid_faults,
             is_control_run: false,
             is_selection: !plan.selected_trials().is_empty(),
             availability: plan.availability.map(Availability::fraction),

@@ -38,7 +38,7 @@ pub(super) fn wanted(layers: &Layers, system: &System, mode: Mode) -> Vec<FaultK
 
 /// Like Maelstrom, a test of one node accepts a fault of links.
 fn has_nothing_to_cut(kind: FaultKind, cluster: Cluster<'_>) -> bool {
-    cluster.system.speaks_maelstrom() && kind.is_link() && cluster.nodes < kind.spec().min_nodes
+    cluster.system.conventions().may_avoid_faults && kind.is_link() && cluster.nodes < kind.spec().min_nodes
 }
 
 /// The faults that a program for Maelstrom does not get by Maelstrom's rules, and that its user may expect.
@@ -50,7 +50,7 @@ pub(super) fn left_out_for_maelstrom(
     let named = layers.kinds().value.map_or_default(KindList::named).into_iter();
     let of_links = named.filter(|kind| has_nothing_to_cut(*kind, cluster));
     let of_links = of_links.map(|kind| (kind, "it needs at least two nodes"));
-    let has_no_crash = cluster.system.speaks_maelstrom()
+    let has_no_crash = cluster.system.conventions().has_gentle_defaults
         && !cluster.system.durable
         && nemesis.kinds().iter().all(|kind| !kind.ends_process());
     let reason = "Maelstrom's rules have no crashes; name it in --nemesis, or set `durable = true`";
@@ -119,7 +119,7 @@ pub(super) fn nemesis(
     let usual_late = system.longest_timeout(options).map(|timeout| (timeout * 3).max(LEAST_LATE));
     // A program for Maelstrom has no connections, and may get no crash. No other fault could use its
     // messages.
-    let pauses_at_messages = system.speaks_maelstrom();
+    let pauses_at_messages = system.conventions().uses_pipes;
     Ok(Nemesis::Random(Random { late: random.late.or(usual_late), pauses_at_messages, ..random }))
 }
 

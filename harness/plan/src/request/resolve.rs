@@ -84,7 +84,7 @@ fn plan(
     let options = options(&layers.table(|fields| &fields.options), system)?;
 
     let Sourced { value: nodes, origin } = layers.get(|fields| fields.nodes);
-    let is_size_assumed = nodes.is_none() && system.declared.lacks_size && !system.speaks_maelstrom();
+    let is_size_assumed = nodes.is_none() && system.declared.lacks_size && !system.conventions().is_always_cluster;
     let nodes = nodes.unwrap_or(system.nodes);
     check::cluster_size(nodes, system, world.capabilities.environment)
         .map_err(|reason| origin.error("nodes", reason))?;
@@ -173,7 +173,7 @@ fn workload(layers: &Layers, system: &System) -> Result<String, PlanError> {
     let implies = |own| system.workload(own).is_some_and(|info| info.implies.contains(&name));
     if served.clone().any(|own| own == name || implies(own)) {
         Ok(name.to_owned())
-    } else if system.speaks_maelstrom() {
+    } else if system.conventions().takes_any_workload {
         let others = maelstrom::WORKLOADS.iter().map(|workload| workload.alias);
         wrong(unknown_of("workload", name, &system.name, served.chain(others).collect::<BTreeSet<_>>()))
     } else {

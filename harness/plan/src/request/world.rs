@@ -102,13 +102,13 @@ fn fixed_fabric(
     let Sourced { value: asked, origin } = layers.get(|fields| fields.fabric);
     let refuse = |reason: &str| Err(origin.error("fabric", format!("{} {reason}", system.name)));
     let needs_tun = system.declared.needs_tun && environment == Environment::Processes;
-    let needs_loopback = system.declared.needs_loopback || system.speaks_maelstrom();
+    let needs_loopback = system.declared.needs_loopback || system.conventions().uses_pipes;
     let fabric = asked.or(needs_loopback.then_some(FabricKind::Loopback));
     match fabric.or(needs_tun.then_some(FabricKind::Tun)) {
         Some(FabricKind::Tun) if system.declared.needs_loopback => {
             refuse("has `hosts` or `pods`, which cannot be reached from the tun network")
         }
-        Some(FabricKind::Tun) if system.speaks_maelstrom() => {
+        Some(FabricKind::Tun) if system.conventions().uses_pipes => {
             refuse("speaks Maelstrom's protocol, and gets all faults of links without the tun network")
         }
         Some(FabricKind::Loopback) if needs_tun => refuse("has images, which run only on the tun network"),

@@ -52,10 +52,11 @@ impl Subject {
         if plan.system.kind.is_program() {
             clients.test_storage();
         }
-        if plan.system.speaks_maelstrom() {
-            // By Maelstrom's rules, only the final reads must show a write. So there is no backlog to follow.
+        let conventions = plan.system.conventions();
+        if conventions.takes_any_workload {
             clients.use_types_of_maelstrom();
-        } else if plan.system.kind.is_program() {
+        }
+        if plan.system.kind.is_program() && !conventions.is_judged_at_end {
             clients.track_backlog();
         }
         if plan.measure.is_some() {

@@ -79,11 +79,11 @@ impl Policy<'_> {
             counts_overlap: !is_by_hand
                 && plan.has_clients()
                 && !plan.is_unchecked()
-                && !plan.system.speaks_maelstrom(),
+                && !plan.system.conventions().may_avoid_faults,
             lists_trials: kind.is_program(),
             has_lasting_cluster: plan.is_exclusive(),
             old_data_advice: old_data_advice(plan),
-            needs_first_reads: !is_by_hand && !plan.system.speaks_maelstrom(),
+            needs_first_reads: !is_by_hand && !plan.system.conventions().is_judged_at_end,
             may_blame_file: plan.system.declared.describes_requests,
             awaits_kubelet: plan.system.declared.has_pods,
             has_membership_commands: kind.is_black_box(),
@@ -111,7 +111,7 @@ fn old_data_advice(plan: &Plan) -> Option<&'static str> {
             "To start with an empty folder instead of a mounted one, add its path in the container to the role: \
              volumes = [\"/that/target\"]"
         }
-        SystemKind::Program { .. } if plan.system.speaks_maelstrom() => {
+        SystemKind::Program { .. } if plan.system.conventions().lacks_system_file => {
             "Let the program keep its data in its working folder, which is empty in each run."
         }
         SystemKind::Program { .. } => "Let the program keep its data in {dir}, which is empty in each run.",

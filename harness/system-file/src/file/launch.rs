@@ -219,7 +219,8 @@ pub(super) struct Common {
     pub(super) restart: Restart,
     pub(super) fatal_log: Option<Pattern>,
     pub(super) export: ExportImage,
-    pub(super) speaks_maelstrom: bool,
+    /// Whether a node is ready when it has answered Maelstrom's `init`.
+    pub(super) is_ready_after_init: bool,
 }
 
 impl ProcessSpec {
@@ -294,10 +295,10 @@ fn check_keys(mut table: Table, common: &Common) -> Result<(), ProgramError> {
         (Some(true), Some(ready)) => {
             Err(ready.error("a role that runs `once` is ready when its command has succeeded"))
         }
-        (_, Some(ready)) if common.speaks_maelstrom => {
+        (_, Some(ready)) if common.is_ready_after_init => {
             Err(ready.error("a program for Maelstrom is ready when it has answered `init`"))
         }
-        (Some(false) | None, None) if !has_image && !common.speaks_maelstrom => table.need("ready").map(drop),
+        (Some(false) | None, None) if !has_image && !common.is_ready_after_init => table.need("ready").map(drop),
         _ => Ok(()),
     }
 }

@@ -72,7 +72,7 @@ pub(super) fn read(
         restart: restart(&file.need("restart")?)?,
         fatal_log: file.read("fatal-log", Pattern::read)?,
         export,
-        speaks_maelstrom: client.maelstrom().is_some(),
+        is_ready_after_init: client.maelstrom().is_some(),
     };
     let (mut roles, mut orders, mut sum) = (Vec::new(), Vec::new(), 0);
     let names: Vec<&str> = fields.iter().map(|field| field.name.as_str()).collect();
@@ -102,12 +102,12 @@ pub(super) fn read(
         if role.clients && matches!(client, ClientProtocol::Stdio) && role.launch.process().is_none() {
             return Err(field.error("[client.stdio] needs nodes that the harness starts"));
         }
-        if common.speaks_maelstrom && !matches!(&role.launch, Launch::Command(process) if !process.runs_once)
+        if client.maelstrom().is_some() && !matches!(&role.launch, Launch::Command(process) if !process.runs_once)
         {
             return Err(field
                 .error("[client.maelstrom] needs nodes that keep running, with a `command` and no `image`"));
         }
-        if common.speaks_maelstrom && role.uses_shared {
+        if client.maelstrom().is_some() && role.uses_shared {
             return Err(
                 field.error("programs for Maelstrom share data through its services, and have no `{shared}`")
             );
@@ -217,7 +217,7 @@ impl Role {
         }
         let stays = launch.process().is_none_or(|process| !process.runs_once);
         // Maelstrom waits this long for the answer to `init`.
-        let usual = Duration::from_secs(if common.speaks_maelstrom { 10 } else { 30 });
+        let usual = Duration::from_secs(if common.is_ready_after_init { 10 } else { 30 });
         let timeout = launch.container().map_or(usual, Container::timeout);
         let mut flag = |key| match table.take(key) {
             Some(field) if !stays && field.flag()? => {
@@ -253,7 +253,7 @@ impl Role {
             env: table.entries("env")?.iter().map(variable).collect::<Result<_, _>>()?,
             peer: table.read("peer", peer)?,
             ready: table.read("ready", condition)?,
-            has_default_timeout: !table.has("timeout") && !common.speaks_maelstrom,
+            has_default_timeout: !table.has("timeout") && !common.is_ready_after_init,
             timeout: table.read("timeout", Field::duration)?.unwrap_or(timeout),
             leader: table.read("leader", condition)?,
             count,

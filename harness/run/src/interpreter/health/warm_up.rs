@@ -96,8 +96,7 @@ pub(crate) fn learn_fallbacks(run: &mut Interpreter<'_>) -> Step<BTreeMap<NodeId
     if servers.len() <= 1 {
         return Ok(BTreeMap::new());
     }
-    // By Maelstrom's rules, each replica must show the final state itself.
-    if run.plan().system.speaks_maelstrom() && run.workload().converges() {
+    if run.plan().system.conventions().is_judged_at_end && run.workload().converges() {
         return Ok(servers.iter().map(|node| (*node, Fallback::Never)).collect());
     }
     let mut others = unserved(run, read, &servers, Fallback::Never)?;
