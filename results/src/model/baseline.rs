@@ -8,6 +8,7 @@ use std::convert::identity;
 use std::fmt;
 use std::path::Path;
 
+use super::command::CommandKey;
 use rashomon_core::FaultKind;
 use serde::{Deserialize, Serialize};
 
@@ -99,8 +100,8 @@ impl EarlierCase {
         if self.command.is_none() || self.plan_hash.is_none() {
             return false;
         }
-        let is_repeat =
-            |case: &&Case| case.info.command == self.command && case.info.plan_hash == self.plan_hash;
+        let command = self.command.as_deref().map(CommandKey::of);
+        let is_repeat = |case: &&Case| case.info.plan_hash == self.plan_hash && case.info.command_key() == command;
         let repeats = || cases.iter().filter(is_repeat);
         let has_faults =
             |case: &Case| self.effective_faults.iter().all(|kind| case.faults.effective.contains(kind));

@@ -104,6 +104,24 @@ impl CommandLine {
     }
 }
 
+/// A stored command in a form that does not depend on the order of its flags. It has the words before the
+/// first flag, and then each flag with its values.
+#[derive(Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) struct CommandKey(Vec<Vec<String>>);
+
+impl CommandKey {
+    pub(crate) fn of(text: &str) -> CommandKey {
+        let words = shlex::split(text).unwrap_or_else(|| vec![text.to_owned()]);
+        let mut groups: Vec<Vec<String>> =
+            words.chunk_by(|_, next| !next.starts_with("--")).map(<[String]>::to_vec).collect();
+        // The values of a repeated flag keep their order, since a later one may replace an earlier one.
+        if let Some((_, flags)) = groups.split_first_mut() {
+            flags.sort_by(|one, other| one[0].cmp(&other[0]));
+        }
+        CommandKey(groups)
+    }
+}
+
 impl fmt::Display for CommandLine {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(&join_command(&self.words))?;
@@ -129,6 +147,15 @@ mod tests {
             CommandLine::parse("rashomon test kv.toml --set 'args=-v --no-known --workload x'").unwrap();
         assert_eq!(command.replaying("run").unwrap().to_string(), "rashomon test --replay run");
         assert_eq!(command.clone().with_workload("set"), command.with(["--workload", "set"]));
+    }
+
+    #[test]
+    fn only_the_order_of_different_flags_is_ignored() {
+        let key = |flags: &str| CommandKey::of(&format!("rashomon sim {flags}"));
+        assert_eq!(key("raft --seeds 5 --keep-going --set a=1"), key("raft --set a=1 --keep-going --seeds 5"));
+        assert_ne!(key("raft --seed 1 --seeds 5"), key("raft --seed 5 --seeds 1"));
+        assert_ne!(key("raft --set a=1 --set a=2"), key("raft --set a=2 --set a=1"));
+        assert_ne!(key("raft zab"), key("zab raft"));
     }
 
     #[test]

@@ -72,7 +72,7 @@ impl EarlierResults {
         let is_of_job = |suite: &&Suite| {
             suite.shard.map(Shard::total) == newest.shard.map(Shard::total)
                 && suite.job == newest.job
-                && suite.info.command == newest.info.command
+                && suite.info.command_key() == newest.info.command_key()
                 && suite.info.system_version == newest.info.system_version
         };
         let mut seen = BTreeSet::new();

@@ -95,18 +95,16 @@ impl From<Shard> for String {
 
 /// Describes each shard that a job lacks. A shard of another job never stands in for it.
 pub(super) fn missing_shards(suites: &[Suite]) -> Vec<String> {
-    let mut jobs: BTreeMap<_, BTreeMap<u64, u64>> = BTreeMap::new();
+    let mut jobs: BTreeMap<_, (_, BTreeMap<u64, u64>)> = BTreeMap::new();
     for Suite { shard, job, info, .. } in suites {
         if let Some(Shard { index, of }) = *shard {
-            *jobs
-                .entry((job, &info.command, &info.system_version, of))
-                .or_default()
-                .entry(index)
-                .or_default() += 1;
+            let key = (job, info.command_key(), &info.system_version, of);
+            let (_, counts) = jobs.entry(key).or_insert((&info.command, BTreeMap::new()));
+            *counts.entry(index).or_default() += 1;
         }
     }
     let mut missing = Vec::new();
-    for ((job, command, _, of), counts) in jobs {
+    for ((job, .., of), (command, counts)) in jobs {
         // Without a name, a shard that is there twice shows that there were two jobs.
         let (expected, place) = match (job, counts.values().copied().max().unwrap_or(1)) {
             (Some(name), _) => (1, format!(" in the job {name}")),

@@ -400,7 +400,7 @@ impl Suite {
             workload: common(&suites, |suite| suite.info.workload.clone()).flatten(),
             bugs: common(&suites, |suite| suite.info.bugs.clone()).unwrap_or_default(),
             seed: suites.iter().filter_map(|suite| suite.info.seed).min(),
-            command: common(&suites, |suite| suite.info.command.clone()).flatten(),
+            command: common(&suites, |suite| suite.info.command_key()).and_then(|_| suites[0].info.command.clone()),
             started: suites.iter().filter_map(|suite| suite.info.started.clone()).min(),
             seconds: suites.iter().map(|suite| suite.info.seconds).sum(),
             run: None,
@@ -423,7 +423,7 @@ impl Suite {
                 }
             }
             problems.extend(suite.errors);
-            commands.entry((suite.name, suite.info.command)).or_default().extend(suite.cases);
+            commands.entry((suite.name, suite.info.command_key())).or_default().extend(suite.cases);
         }
         // The cases of other commands must not hide a command that proves nothing.
         for ((name, _), cases) in commands.iter().filter(|_| commands.len() > 1) {

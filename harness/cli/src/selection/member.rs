@@ -74,12 +74,8 @@ impl SeriesFlags<'_> {
 
     /// Completes the command of one run to that of all.
     pub(super) fn of_all_runs(&self, command: CommandLine) -> CommandLine {
-        let length = CommandLine::default().with_each("--times", self.times);
-        let length = length.with_each("--budget", self.budget.text()).with_each("--seeds", self.seeds);
-        // `merge` and `--baseline` compare the text with that of stored results.
-        let [first, second] =
-            if self.verb == Verb::Sim { [&length, &self.own] } else { [&self.own, &length] };
-        command.followed_by(first).followed_by(second)
+        let command = command.followed_by(&self.own).with_each("--times", self.times);
+        command.with_each("--budget", self.budget.text()).with_each("--seeds", self.seeds)
     }
 }
 

@@ -8,6 +8,7 @@ mod totals;
 
 use std::time::{Duration, SystemTime};
 
+use super::command::CommandKey;
 use rashomon_core::{
     Assertion, Cause, Class, FaultId, FaultKind, NodeId, NodeNames, Problem, Stalls, Time, ToleranceRule,
     Validity, Verdict,
@@ -194,6 +195,11 @@ impl RunInfo {
     /// The words of [`RunInfo::command`].
     pub fn command_line(&self) -> Option<CommandLine> {
         CommandLine::parse(self.command.as_deref()?)
+    }
+
+    /// What the results of the same command have in common.
+    pub(crate) fn command_key(&self) -> Option<CommandKey> {
+        self.command.as_deref().map(CommandKey::of)
     }
 
     /// The command that is most likely to give the same result.
