@@ -43,7 +43,7 @@ pub struct Rules {
     /// The time limit, if the user has set it and the clients should stop there.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) time_limit: Option<Duration>,
-    /// Whether the times that the user has set count active time.
+    /// Whether the time limit and the times of the faults count active time.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub(crate) stretch: bool,
     pub(crate) is_program: bool,

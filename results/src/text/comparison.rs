@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 use std::iter::once;
 use std::ops::Range;
 
+use console::measure_text_width;
 use super::csv;
 use crate::model::comparison::contrast::Contrast;
 use crate::model::comparison::rows::interval;
@@ -41,7 +42,7 @@ impl Comparison {
                 table(summary, columns, width)
                     .render(usize::MAX)
                     .lines()
-                    .all(|line| line.chars().count() <= width)
+                    .all(|line| measure_text_width(line) <= width)
             };
             let mut tables = Vec::new();
             let mut first = 0;
@@ -127,15 +128,16 @@ impl Comparison {
         let keys: Vec<String> = self.quantities().into_iter().map(|quantity| quantity.key).collect();
         let labels: BTreeSet<&String> = self.runs.iter().flat_map(|run| run.labels.keys()).collect();
         let changes = self.changes();
-        let first = "system,system_version,workload,value,fault,rate,seed,valid,complete,starved,search";
+        let first = ["system", "system_version", "workload", "value", "fault", "rate", "seed", "valid", "complete", "starved", "search"];
         // A varied rate has a column anyway.
-        let is_new = |(name, _): &&(String, String)| first.split(',').all(|other| other != name);
+        let is_new = |(name, _): &&(String, String)| !first.contains(&name.as_str());
         let line = |run: &MeasuredRun| {
             let MeasuredRun { condition, system_version, seed, valid, complete, starved, readings, .. } = run;
             let value = condition.value.clone().unwrap_or_default();
             let texts = [&condition.system, system_version, &condition.workload, &value, &condition.fault];
             let mut cells = texts.map(|text| csv::text(text)).to_vec();
-            cells.push(format!("{},{seed},{valid},{complete},{starved}", condition.rate));
+            cells.extend([condition.rate.to_string(), seed.to_string(), valid.to_string()]);
+            cells.extend([complete.to_string(), starved.to_string()]);
             cells.push(self.search(condition).map_or_default(|search| search.valid.to_string()));
             cells.extend(condition.varied.iter().filter(is_new).map(|(_, value)| csv::text(value)));
             let numbers = keys.iter().map(|key| readings.get(key).map(|reading| reading.value.to_string()));
@@ -147,9 +149,9 @@ impl Comparison {
             }
             let bounds = readings.iter().filter(|(_, reading)| reading.lower_bound);
             cells.push(bounds.map(|(key, _)| key.as_str()).collect::<Vec<_>>().join(" "));
-            cells.join(",") + "\n"
+            cells
         };
-        let mut head = vec![first.to_owned()];
+        let mut head = csv::head(&first);
         let varied = self.runs.first().map_or_default(|run| &run.condition.varied[..]);
         head.extend(varied.iter().filter(is_new).map(|(name, _)| joined(name, "_")));
         head.extend(keys.iter().cloned());
@@ -158,7 +160,8 @@ impl Comparison {
             head.extend(keys.iter().flat_map(|key| [format!("{key}_baseline"), format!("{key}_change")]));
             head.push("changed".to_owned());
         }
-        once(head.join(",") + ",lower_bounds\n").chain(self.runs.iter().map(line)).collect()
+        head.push("lower_bounds".to_owned());
+        csv::to_string(once(head).chain(self.runs.iter().map(line)))
     }
 }
 

@@ -1,15 +1,43 @@
-//! The fields of CSV files.
+//! CSV files that a spreadsheet can open safely.
+
+use std::io::{self, Write};
 
 use super::describe;
 
-/// A text for people as a field, without control characters and secrets.
+/// Writes a table, whose first row has the names of the columns.
+pub(crate) fn write(rows: impl Iterator<Item = Vec<String>>, output: impl Write) -> io::Result<()> {
+    // The rows come from stored results, so a row of another length is no reason to fail.
+    let mut writer = ::csv::WriterBuilder::new().flexible(true).from_writer(output);
+    for row in rows {
+        // The kind of an error of the output shows the caller whether a pipe was closed.
+        writer.write_record(row).map_err(|error| match error.kind() {
+            ::csv::ErrorKind::Io(cause) => io::Error::new(cause.kind(), error),
+            _ => error.into(),
+        })?;
+    }
+    writer.flush()
+}
+
+/// The text of a table.
+pub(crate) fn to_string(rows: impl Iterator<Item = Vec<String>>) -> String {
+    let mut bytes = Vec::new();
+    write(rows, &mut bytes).expect("writing to memory succeeds");
+    String::from_utf8(bytes).expect("all cells are strings")
+}
+
+/// The cells of a row that has only names.
+pub(crate) fn head(names: &[&str]) -> Vec<String> {
+    names.iter().map(|name| (*name).to_owned()).collect()
+}
+
+/// A text for people as a cell, without control characters and secrets.
 pub(crate) fn text(text: &str) -> String {
     whole(&describe::clean(text, usize::MAX))
 }
 
-/// A text as a field. A spreadsheet runs a text that begins like a formula, even in quotes, unless an
+/// A text as a cell. A spreadsheet runs a text that begins like a formula, even in quotes, unless an
 /// apostrophe comes first.
 pub(crate) fn whole(text: &str) -> String {
     let is_formula = text.trim_start().starts_with(['=', '+', '-', '@']) && text.parse::<f64>().is_err();
-    format!("\"{}{}\"", if is_formula { "'" } else { "" }, text.replace('"', "\"\""))
+    format!("{}{text}", if is_formula { "'" } else { "" })
 }

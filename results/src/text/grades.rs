@@ -1,5 +1,7 @@
 //! The table of a search of several systems, such as the programs of a class: one row for each.
 
+use std::iter::once;
+
 use super::{csv, describe};
 use crate::Suite;
 use crate::model::systems::{Grid, Row};
@@ -34,7 +36,7 @@ pub fn finding(row: &Row<'_>) -> String {
 pub fn to_csv(suite: &Suite) -> String {
     let line = |row: &Row<'_>| {
         let file = row.cases.iter().find_map(|case| case.info.argument.as_deref());
-        let cells = [
+        vec![
             csv::text(row.system),
             csv::text(file.unwrap_or(row.system)),
             csv::text(&row.word(row.status)),
@@ -42,9 +44,8 @@ pub fn to_csv(suite: &Suite) -> String {
             row.longest_outage().map_or_default(|time| time.as_millis().to_string()),
             row.cases.len().to_string(),
             csv::text(&report(row)),
-        ];
-        cells.join(",") + "\n"
+        ]
     };
-    let rows: String = Grid::of(suite).rows.iter().map(line).collect();
-    format!("system,file,verdict,finding,longest_outage_ms,runs,report\n{rows}")
+    let head = csv::head(&["system", "file", "verdict", "finding", "longest_outage_ms", "runs", "report"]);
+    csv::to_string(once(head).chain(Grid::of(suite).rows.iter().map(line)))
 }

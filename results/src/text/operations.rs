@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::io::{self, Write};
+use std::iter::once;
 use std::ops::Range;
 
 use rashomon_core::{History, Process, Time, Value};
@@ -9,8 +10,7 @@ use rashomon_core::{History, Process, Time, Value};
 use super::csv;
 use crate::model::measurement::{Measurement, Window};
 
-const HEAD: &str =
-    "index,process,f,key,argument,outcome,result,error,node,due_ns,sent_ns,ended_ns,window,final";
+const HEAD: [&str; 14] = ["index", "process", "f", "key", "argument", "outcome", "result", "error", "node", "due_ns", "sent_ns", "ended_ns", "window", "final"];
 
 /// What the folder of a run knows about its operations, beyond its history.
 #[derive(Clone, Copy, Debug)]
@@ -34,8 +34,7 @@ pub fn write(
     let text = |text: Option<&String>| text.map_or_default(|text| csv::whole(text));
     let json = |value: &Value| if value.is_null() { String::new() } else { csv::whole(&value.to_string()) };
     let time = |time: Option<Time>| time.filter(|_| has_times).map_or_default(|time| time.0.to_string());
-    writeln!(output, "{HEAD}")?;
-    for pair in history.pairs().filter(|pair| pair.invoke.process != Process::Nemesis) {
+    let rows = history.pairs().filter(|pair| pair.invoke.process != Process::Nemesis).map(|pair| {
         let (invoke, completion) = (pair.invoke, pair.completion);
         let due = run.and_then(|run| run.due.get(&invoke.index).copied());
         let window = match due.and_then(|due| run?.measurement?.window_at(due)) {
@@ -44,7 +43,7 @@ pub fn write(
             Some(Window::After) => "after",
             Some(Window::Total) | None => "",
         };
-        let cells = [
+        vec![
             invoke.index.to_string(),
             invoke.process.to_string(),
             csv::whole(&invoke.f),
@@ -59,8 +58,7 @@ pub fn write(
             time(completion.map(|op| op.time)),
             window.to_owned(),
             run.map_or_default(|run| run.final_reads.contains(&invoke.index).to_string()),
-        ];
-        writeln!(output, "{}", cells.join(","))?;
-    }
-    Ok(())
+        ]
+    });
+    csv::write(once(csv::head(&HEAD)).chain(rows), output)
 }

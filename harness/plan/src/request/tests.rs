@@ -102,7 +102,6 @@ fn a_change_that_makes_a_plan_wrong_is_refused() {
 
 #[test]
 fn the_script_of_a_seeded_bug_counts_active_time_unless_the_user_sets_a_time() {
-    crate::register_systems();
     let stretches = |keys: &str| {
         let text = format!("version = 1\nsystem = 'raft'\nbugs = ['local-read']\n{keys}");
         let plan = Request::new(crate::parse("plan", &text).unwrap()).resolve(1).unwrap();

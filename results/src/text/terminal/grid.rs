@@ -2,9 +2,11 @@
 
 use std::cmp::Ordering;
 
+use console::measure_text_width;
 use rashomon_core::FaultKind;
 
 use super::page::Page;
+use super::table::Align;
 use crate::Status;
 use crate::model::systems::{Cell, Grid, Row};
 use crate::text::{describe, grades};
@@ -42,7 +44,7 @@ impl Page {
     /// Adds the result, the longest outage, the finding and the report of each system.
     pub(super) fn grades(&mut self, grid: &Grid<'_>) {
         let name = |row: &Row<'_>| describe::clean(row.system, 40);
-        let widest = grid.rows.iter().map(|row| name(row).chars().count()).fold("system".len(), usize::max);
+        let widest = grid.rows.iter().map(|row| measure_text_width(&name(row))).fold("system".len(), usize::max);
         self.blank();
         self.line(self.paint.faint(&format!("  {:widest$}  {:8}  {}", "system", "result", grades::OUTAGE)));
         for row in &grid.rows {
@@ -50,7 +52,7 @@ impl Page {
             let (outage, width) = (grades::outage(row), grades::OUTAGE.len());
             let report = describe::clean(&grades::report(row), usize::MAX);
             self.line(
-                format!("  {:widest$}  {result}  {outage:>width$}  {report}", name(row))
+                format!("  {}  {result}  {outage:>width$}  {report}", Align::Left.pad(&name(row), widest))
                     .trim_end()
                     .to_owned(),
             );
@@ -67,7 +69,7 @@ impl Page {
     pub(super) fn grid(&mut self, grid: &Grid<'_>) {
         let systems: Vec<String> = grid.rows.iter().map(|row| describe::clean(row.system, 40)).collect();
         let widest =
-            systems.iter().map(|name| name.chars().count()).chain(["system".len()]).max().unwrap_or(0);
+            systems.iter().map(|name| measure_text_width(name)).chain(["system".len()]).max().unwrap_or(0);
         let heading = format!("  {:widest$}  {:8}  {:>5}  ", "system", "result", "runs");
         let names: Vec<&str> = grid.faults.iter().map(FaultKind::name).collect();
         let fits = |lines: &usize| {
@@ -92,7 +94,7 @@ impl Page {
         }
         for (row, system) in grid.rows.iter().zip(systems) {
             let result = self.paint.validity(row.status, &format!("{:8}", row.word(row.status)));
-            let mut text = format!("  {system:widest$}  {result}  {:>5}  ", row.cases.len());
+            let mut text = format!("  {}  {result}  {:>5}  ", Align::Left.pad(&system, widest), row.cases.len());
             let mut end = 0;
             for (at, kind) in positions.iter().zip(&grid.faults) {
                 let Some(cell) = row.cell(*kind) else { continue };

@@ -2,10 +2,12 @@
 
 use std::path::Path;
 
+use console::measure_text_width;
 use rashomon_core::{Cause, History, Verdict};
 use serde_json::Value;
 
 use super::page::{Page, Style};
+use super::table::Align;
 use crate::Overlap;
 use crate::model::plan::PlanView;
 use crate::model::trials;
@@ -233,7 +235,7 @@ impl Page {
 
     fn checkers(&mut self, verdict: &RunVerdict) {
         let rows = self.rows(verdict);
-        let widest = rows.iter().map(|checker| checker.checker.chars().count()).max().unwrap_or(0);
+        let widest = rows.iter().map(|checker| measure_text_width(&checker.checker)).max().unwrap_or(0);
         for checker in rows {
             let name = describe::clean(&checker.checker, 40);
             let indent = 2 + 9 + widest.min(40) + 2;
@@ -246,7 +248,7 @@ impl Page {
                 self.paint.validity(status, &format!("{status:<7}"))
             };
             let first = lines.next().unwrap_or_default();
-            self.line(format!("  {word}  {name:<widest$}  {}", first.trim_start()));
+            self.line(format!("  {word}  {}  {}", Align::Left.pad(&name, widest), first.trim_start()));
             self.lines.extend(lines);
             for cause in checker.unknown.iter().filter(|cause| !checker.summary.contains(*cause)).take(LINES)
             {

@@ -1,5 +1,7 @@
 //! Tables that fit the terminal.
 
+use console::{Alignment, measure_text_width, pad_str};
+
 use super::paint::Paint;
 use crate::text::describe;
 
@@ -14,6 +16,14 @@ pub enum Align {
     Left,
     /// Numbers.
     Right,
+}
+
+impl Align {
+    /// Adds spaces until the text takes `width` columns of a terminal, where a character may take two or none.
+    pub fn pad(self, text: &str, width: usize) -> String {
+        let alignment = if self == Align::Left { Alignment::Left } else { Alignment::Right };
+        pad_str(text, width, alignment, None).into_owned()
+    }
 }
 
 /// A table with two spaces between its columns.
@@ -61,7 +71,7 @@ impl Table {
         self.rows.push(Row::Cells { cells, is_marked });
     }
 
-    /// The table as text, in lines of at most `width` characters where its cells allow it.
+    /// The table as text, in lines of at most `width` columns where its cells allow it.
     pub fn render(&self, width: usize) -> String {
         self.lines(0, width, Paint { on: false }, str::to_owned).join("\n")
     }
@@ -82,14 +92,14 @@ impl Table {
         };
         let widest = |column: usize| {
             let cells = cells(column).chain([self.head[column].0.as_str()]);
-            cells.map(|cell| cell.chars().count()).max().unwrap_or(0)
+            cells.map(measure_text_width).max().unwrap_or(0)
         };
         let last = self.head.len() - 1;
         let widths: Vec<usize> = (0..last).map(widest).collect();
         let before = indent + widths.iter().map(|width| width + 2).sum::<usize>();
         let room = width.saturating_sub(before);
         let longest_word =
-            cells(last).flat_map(|text| text.split(' ')).map(|word| word.chars().count()).max();
+            cells(last).flat_map(|text| text.split(' ')).map(measure_text_width).max();
         let is_below = widest(last) > room.saturating_mul(MAX_LINES) || longest_word > Some(room);
         let (margin, room) =
             if is_below { (indent + 4, width.saturating_sub(indent + 4)) } else { (before, room) };
@@ -97,11 +107,8 @@ impl Table {
         let columns = |cells: &[&str]| {
             let mut line = " ".repeat(indent);
             for ((cell, width), (_, align)) in cells.iter().zip(&widths).zip(&self.head) {
-                let space = " ".repeat(width - cell.chars().count());
-                line += &match align {
-                    Align::Left => [*cell, &space, "  "].concat(),
-                    Align::Right => [&space, *cell, "  "].concat(),
-                };
+                line += &align.pad(cell, *width);
+                line += "  ";
             }
             line
         };
@@ -109,7 +116,7 @@ impl Table {
             let mut lines = vec![columns(&cells[..last])];
             let text = match self.head[last].1 {
                 Align::Left => wrap(cells[last], room),
-                Align::Right => vec![format!("{:>1$}", cells[last], widest(last))],
+                Align::Right => vec![Align::Right.pad(cells[last], widest(last))],
             };
             let mut text = text.into_iter();
             if !is_below {
@@ -136,14 +143,14 @@ impl Table {
     }
 }
 
-/// Wraps text into lines of at most `width` characters. A longer word gets a line of its own. Non-breaking
+/// Wraps text into lines of at most `width` columns. A longer word gets a line of its own. Non-breaking
 /// spaces are kept.
 pub fn wrap(text: &str, width: usize) -> Vec<String> {
     let text = describe::clean(text, 2000);
     let mut lines: Vec<String> = Vec::new();
     let mut line = String::new();
     for word in text.split(' ').filter(|word| !word.is_empty()) {
-        if !line.is_empty() && line.chars().count() + 1 + word.chars().count() > width {
+        if !line.is_empty() && measure_text_width(&line) + 1 + measure_text_width(word) > width {
             lines.push(std::mem::take(&mut line));
         }
         if !line.is_empty() {
@@ -176,5 +183,14 @@ mod tests {
             "name      n\n    what it is\nall\n  first  12\n    some words that need\n    more than one line"
         );
         assert_eq!(table.render(80).lines().count(), 3);
+    }
+
+    #[test]
+    fn columns_are_aligned_by_their_width_in_a_terminal() {
+        let mut table = Table::new(&[("name", Align::Left), ("n", Align::Right)]);
+        // Each of these characters takes two columns, and a combining accent takes none.
+        table.row(vec!["羅生門".into(), "1".into()]);
+        table.row(vec!["Rene\u{301}".into(), "2".into()]);
+        assert_eq!(table.render(80), "name    n\n羅生門  1\nRene\u{301}    2");
     }
 }

@@ -3,8 +3,9 @@
 use std::path::Path;
 use std::time::Duration;
 
+use console::measure_text_width;
 use rashomon_core::Validity;
-use rashomon_results::terminal::{Shown, render};
+use rashomon_results::terminal::{Align, Shown, render};
 use rashomon_results::{Case, RunInfo, Status, Suite};
 use serde_json::{Value, json};
 
@@ -30,7 +31,7 @@ pub(super) struct Output<'a> {
 
 impl<'a> Output<'a> {
     pub(super) fn new(sources: &[Source], many: bool, arguments: &'a CheckArguments) -> Output<'a> {
-        let widths = sources.iter().map(|source| source.to_string().chars().count());
+        let widths = sources.iter().map(|source| measure_text_width(&source.to_string()));
         let width = widths.max().unwrap_or(0).min(NAME);
         Output { arguments, many, width, refused: 0, cases: Vec::new() }
     }
@@ -93,7 +94,7 @@ impl<'a> Output<'a> {
     }
 
     fn name(&self, source: &Source) -> String {
-        format!("{:<width$}", source.to_string(), width = self.width)
+        Align::Left.pad(&source.to_string(), self.width)
     }
 
     fn line(&self, source: &Source, checked: &Checked) {
