@@ -1,6 +1,6 @@
 //! Axes, and the frame of a plot.
 
-use maud::{Markup, html};
+use maud::{Html, html};
 
 /// Margins around a plot for its labels, in pixels.
 const LEFT: f64 = 58.0;
@@ -95,7 +95,7 @@ impl Chart {
     }
 
     /// A line through points, which has a gap where a value is missing.
-    pub(super) fn line(&self, class: &str, points: impl IntoIterator<Item = (f64, Option<f64>)>) -> Markup {
+    pub(super) fn line(&self, class: &str, points: impl IntoIterator<Item = (f64, Option<f64>)>) -> Html {
         let mut is_joined = false;
         let steps = points.into_iter().filter_map(|(x, y)| {
             let joins = std::mem::replace(&mut is_joined, y.is_some());
@@ -106,19 +106,19 @@ impl Chart {
     }
 
     /// Draws a rectangle between two values of the horizontal axis, over the whole height of the plot.
-    pub(super) fn band(&self, class: &str, (from, to): (f64, f64), tip: Option<String>) -> Markup {
+    pub(super) fn band(&self, class: &str, (from, to): (f64, f64), tip: Option<String>) -> Html {
         let width = rounded(self.x(to) - self.x(from)).max(0.5);
         html! { rect class=(class) x=(self.x(from)) y=(TOP) width=(width) height=(self.height - TOP - BOTTOM) data-tip=[tip] {} }
     }
 
     /// Draws a bar from zero to `value`. Its `width` is in the unit of the horizontal axis.
-    pub(super) fn bar(&self, x: f64, width: f64, value: f64) -> Markup {
+    pub(super) fn bar(&self, x: f64, width: f64, value: f64) -> Html {
         let (left, top) = (self.x(x - width / 2.0), self.y(value));
         let (width, height) = (rounded(self.x(x + width / 2.0) - left), rounded(self.y(0.0) - top));
         html! { rect.column x=(left) y=(top) width=(width) height=(height) {} }
     }
 
-    pub(super) fn axes(&self) -> Markup {
+    pub(super) fn axes(&self) -> Html {
         let floor = self.height - BOTTOM;
         html! {
             @for (tick, label) in &self.y.ticks {
@@ -139,7 +139,7 @@ impl Chart {
         }
     }
 
-    pub(super) fn draw(&self, label: &str, content: &Markup) -> Markup {
+    pub(super) fn draw(&self, label: &str, content: &Html) -> Html {
         html! {
             svg viewBox={ "0 0 " (self.width) " " (self.full_height()) } role="img" aria-label=(label) { (self.axes()) (content) }
         }

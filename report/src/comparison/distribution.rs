@@ -1,6 +1,6 @@
 //! The plot of one row of a comparison, against the varied value or else against the system.
 
-use maud::{Markup, PreEscaped, html};
+use maud::{Html, html};
 use rashomon_results::comparison::rows::{Median, Row};
 use rashomon_results::comparison::{Comparison, Condition, grouped};
 use rashomon_results::describe;
@@ -18,7 +18,7 @@ const LINE: f64 = 18.0;
 const LETTER: f64 = 7.0;
 
 /// The plot as a part of the page.
-pub(super) fn inline(comparison: &Comparison, row: &Row<'_>) -> Markup {
+pub(super) fn inline(comparison: &Comparison, row: &Row<'_>) -> Html {
     let (chart, content) = plot(comparison, row, 360.0, 170.0);
     html! {
         div.chart.(row.quantity.key) {
@@ -48,7 +48,7 @@ pub(crate) fn standalone(comparison: &Comparison, row: &Row<'_>) -> String {
         svg xmlns="http://www.w3.org/2000/svg" width=(chart.width) height=(height)
             viewBox={ "0 0 " (chart.width) " " (height) } role="img" {
             title { (title) }
-            style { (PreEscaped(include_str!("plot.css"))) }
+            style { (Html::from_already_escaped_const(include_str!("plot.css"))) }
             rect.ground width="100%" height="100%" rx="6" {}
             @for (line, text) in title_lines.iter().enumerate() {
                 text.title x="12" y=(22.0 + LINE * line as f64) { (text) }
@@ -74,7 +74,7 @@ fn place(condition: &Condition) -> &str {
 
 /// Plots runs, medians and intervals. Lines join the medians if the varied values are numbers. Otherwise the
 /// medians are bars.
-fn plot(comparison: &Comparison, row: &Row<'_>, width: f64, height: f64) -> (Chart, Markup) {
+fn plot(comparison: &Comparison, row: &Row<'_>, width: f64, height: f64) -> (Chart, Html) {
     let runs = row.cells.iter().flat_map(|cell| &cell.complete);
     let highest = runs.filter_map(|run| Some(run.readings.get(&row.quantity.key)?.value)).fold(0.0, f64::max);
     let places = grouped(&comparison.runs, place);
@@ -121,7 +121,7 @@ fn plot(comparison: &Comparison, row: &Row<'_>, width: f64, height: f64) -> (Cha
 }
 
 /// The runs, the interval and the median of one cell.
-fn marks(comparison: &Comparison, row: &Row<'_>, chart: &Chart, x: f64, cell: &Median<'_>) -> Markup {
+fn marks(comparison: &Comparison, row: &Row<'_>, chart: &Chart, x: f64, cell: &Median<'_>) -> Html {
     let subject = comparison.subject(&cell.complete[0].condition);
     let estimate = cell.estimate;
     html! {

@@ -9,7 +9,7 @@ mod tests;
 
 use std::path::{Path, PathBuf};
 
-use maud::{DOCTYPE, Markup, PreEscaped, html};
+use maud::{DOCTYPE, Html, html};
 use rashomon_core::Validity;
 use rashomon_results::comparison::rows::{PLOTS, Row};
 use rashomon_results::comparison::summary::{Cell, Summary, verdict};
@@ -58,7 +58,7 @@ fn render(comparison: &Comparison) -> String {
                 meta http-equiv="Content-Security-Policy" content=(POLICY);
                 meta name="viewport" content="width=device-width, initial-scale=1";
                 title { "Comparison of " (title) }
-                style { (PreEscaped(STYLE)) (PreEscaped(include_str!("page.css"))) }
+                style { (Html::from_already_escaped_const(STYLE)) (Html::from_already_escaped_const(include_str!("page.css"))) }
             }
             body {
                 header.top {
@@ -100,7 +100,7 @@ fn render(comparison: &Comparison) -> String {
                 }
                 footer { "Made by Rashomon. This page works offline and without other files." }
                 div.tip hidden {}
-                script { (PreEscaped(include_str!("page.js"))) }
+                script { (Html::from_already_escaped_const(include_str!("page.js"))) }
             }
         }
     };
@@ -108,7 +108,7 @@ fn render(comparison: &Comparison) -> String {
 }
 
 /// The figures that have changed since the baseline.
-fn changes(comparison: &Comparison) -> Markup {
+fn changes(comparison: &Comparison) -> Html {
     let groups = comparison.clear_changes();
     html! {
         @if !groups.is_empty() {
@@ -133,7 +133,7 @@ fn colour(is_better: Option<bool>) -> Option<&'static str> {
     is_better.map(|is_better| if is_better { "better" } else { "worse" })
 }
 
-fn table(summary: &Summary<'_>) -> Markup {
+fn table(summary: &Summary<'_>) -> Html {
     html! {
         div.wide {
             table.full.medians {
@@ -165,11 +165,11 @@ fn table(summary: &Summary<'_>) -> Markup {
     }
 }
 
-fn cell(cell: &Cell) -> Markup {
+fn cell(cell: &Cell) -> Html {
     html! { td { span class=[colour(cell.is_better)] { (cell.median) } " " small { (cell.interval) } } }
 }
 
-fn distributions(comparison: &Comparison, rows: &[Row<'_>]) -> Markup {
+fn distributions(comparison: &Comparison, rows: &[Row<'_>]) -> Html {
     html! {
         section #plots {
             @for rows in rows.chunk_by(|one, next| one.heading() == next.heading()) {
@@ -186,7 +186,7 @@ fn distributions(comparison: &Comparison, rows: &[Row<'_>]) -> Markup {
     }
 }
 
-fn runs(comparison: &Comparison) -> Markup {
+fn runs(comparison: &Comparison) -> Html {
     let metrics = [Metric::Outage, Metric::Recovery, Metric::Errors];
     let mut runs: Vec<&MeasuredRun> = comparison.runs.iter().collect();
     runs.sort_by_key(|run| std::cmp::Reverse(run.valid));

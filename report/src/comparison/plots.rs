@@ -1,6 +1,6 @@
 //! The plots of runs over time, and the colours and labels that all plots share.
 
-use maud::{Markup, html};
+use maud::{Html, html};
 use rashomon_core::figure::Unit;
 use rashomon_results::comparison::{Comparison, MeasuredRun, grouped};
 use rashomon_results::measurement::{Bucket, Metric, Quantity};
@@ -34,7 +34,7 @@ pub(super) fn axis_of(quantity: &Quantity, highest: f64, steps: f64) -> Axis {
 }
 
 /// Throughput and latency of the runs of one fault. All rows have the same axes, and the fault begins at 0.
-pub(super) fn over_time(comparison: &Comparison, runs: &[&MeasuredRun]) -> Markup {
+pub(super) fn over_time(comparison: &Comparison, runs: &[&MeasuredRun]) -> Html {
     let buckets = || runs.iter().flat_map(|run| &run.measurement.curve.buckets);
     let times = || buckets().map(|bucket| bucket.at);
     let x =
@@ -67,7 +67,7 @@ pub(super) fn over_time(comparison: &Comparison, runs: &[&MeasuredRun]) -> Marku
     }
 }
 
-fn curves(subject: &str, runs: &[&MeasuredRun], [rate, latency]: &[Chart; 2]) -> Markup {
+fn curves(subject: &str, runs: &[&MeasuredRun], [rate, latency]: &[Chart; 2]) -> Html {
     let mut ranked = runs.to_vec();
     ranked.sort_by_key(|run| run.reading(Metric::Outage).map(|outage| (outage.value * 1e3) as u64));
     let median = ranked[ranked.len() / 2];
@@ -81,7 +81,7 @@ fn curves(subject: &str, runs: &[&MeasuredRun], [rate, latency]: &[Chart; 2]) ->
     let line = |chart: &Chart, class: &str, run: &MeasuredRun, value: fn(&Bucket) -> Option<f64>| {
         chart.line(class, run.measurement.curve.buckets.iter().map(|bucket| (bucket.at, value(bucket))))
     };
-    let plot = |chart: &Chart, name: &str, value: fn(&Bucket) -> Option<f64>, more: Markup| {
+    let plot = |chart: &Chart, name: &str, value: fn(&Bucket) -> Option<f64>, more: Html| {
         let content = html! {
             @for fault in &curve.faults { (chart.band("active", *fault, None)) }
             @for run in runs.iter().take(MAX_CURVES) { (line(chart, "other", run, value)) }
@@ -93,7 +93,7 @@ fn curves(subject: &str, runs: &[&MeasuredRun], [rate, latency]: &[Chart; 2]) ->
     };
     html! {
         b { (subject) }
-        (plot(rate, "throughput", |bucket| Some(bucket.rate), Markup::default()))
+        (plot(rate, "throughput", |bucket| Some(bucket.rate), Html::default()))
         (plot(latency, "latency", |bucket| Some(bucket.due?.value), line(latency, "sent", median, |bucket| Some(bucket.sent?.value))))
     }
 }

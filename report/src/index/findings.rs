@@ -1,6 +1,6 @@
 //! The section of the index page that lists each distinct failure once, with links to its runs.
 
-use maud::{Markup, html};
+use maud::{Html, html};
 use rashomon_results::describe::clean;
 use rashomon_results::systems::by_system;
 use rashomon_results::{Baseline, Case, FindingGroup, Suite};
@@ -9,7 +9,7 @@ use rashomon_results::{Baseline, Case, FindingGroup, Suite};
 const MAX_FINDINGS: usize = 100;
 const MAX_LINKS: usize = 20;
 
-pub(super) fn section(suite: &Suite) -> Markup {
+pub(super) fn section(suite: &Suite) -> Html {
     let groups = suite.findings();
     let names_system = suite.has_several_systems() || by_system(&suite.cases).len() > 1;
     html! {
@@ -29,7 +29,7 @@ pub(super) fn section(suite: &Suite) -> Markup {
     }
 }
 
-fn card(group: &FindingGroup<'_>, label: &str, names_system: bool) -> Markup {
+fn card(group: &FindingGroup<'_>, label: &str, names_system: bool) -> Html {
     let (finding, simplest, others) = (group.finding, group.cases[0], &group.cases[1..]);
     html! {
         article data-status=(finding.status()) {
@@ -71,7 +71,7 @@ fn card(group: &FindingGroup<'_>, label: &str, names_system: bool) -> Markup {
     }
 }
 
-fn link(case: &Case) -> Markup {
+fn link(case: &Case) -> Html {
     let name = clean(&case.name, 80);
     html! { @if let Some(run) = &case.info.run { a href={ "./" (run) "/report.html" } { (name) } } @else { (name) } }
 }

@@ -13,7 +13,7 @@ use std::fs::{self, File};
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use maud::{DOCTYPE, Markup, PreEscaped, html};
+use maud::{DOCTYPE, Html, html};
 use rashomon_results::describe;
 use rashomon_results::plan::PlanView;
 use rashomon_results::store::{check_own, document};
@@ -202,7 +202,7 @@ fn render(Contents { rows, whole }: &Contents) -> String {
                 meta name="viewport" content="width=device-width, initial-scale=1";
                 meta name="color-scheme" content="light dark";
                 title { (TITLE) }
-                style { (PreEscaped(STYLE)) }
+                style { (Html::from_already_escaped_const(STYLE)) }
             }
             body {
                 (overview::verdict(whole))
@@ -226,7 +226,7 @@ fn render(Contents { rows, whole }: &Contents) -> String {
                     tbody { @for row in rows { (line(row)) } }
                 }
                 @if rows.is_empty() { p { "There is no run yet." } }
-                script { (PreEscaped(SCRIPT)) }
+                script { (Html::from_already_escaped_const(SCRIPT)) }
             }
         }
     };
@@ -238,7 +238,7 @@ fn word(row: &Row) -> String {
 }
 
 /// A filter that selects one of `values`.
-fn choice(name: &str, title: &str, values: &BTreeSet<String>) -> Markup {
+fn choice(name: &str, title: &str, values: &BTreeSet<String>) -> Html {
     html! {
         label {
             (title) " "
@@ -250,7 +250,7 @@ fn choice(name: &str, title: &str, values: &BTreeSet<String>) -> Markup {
     }
 }
 
-fn line(row: &Row) -> Markup {
+fn line(row: &Row) -> Html {
     let info = &row.info;
     let text = |text: &Option<String>| describe::clean(text.as_deref().unwrap_or_default(), 60);
     let bugs = if info.bugs.is_empty() { String::new() } else { format!(" with {}", info.bugs.join(", ")) };

@@ -1,6 +1,6 @@
 //! The top of the index page: the verdict on the folder, and the grid of systems and faults.
 
-use maud::{Markup, html};
+use maud::{Html, html};
 use rashomon_results::describe::{clean, counted, shortened};
 use rashomon_results::systems::{Cell, Grid, Row};
 use rashomon_results::{Case, Status, Suite, grades};
@@ -9,7 +9,7 @@ use rashomon_results::{Case, Status, Suite, grades};
 const MAX_HORIZONTAL: usize = 10;
 
 /// The verdict, what has changed, and why the results are incomplete.
-pub(super) fn verdict(suite: &Suite) -> Markup {
+pub(super) fn verdict(suite: &Suite) -> Html {
     html! {
         header #verdict {
             h1 {
@@ -25,7 +25,7 @@ pub(super) fn verdict(suite: &Suite) -> Markup {
 }
 
 /// The result, the finding and the longest outage of each system.
-fn grades(grid: &Grid<'_>) -> Markup {
+fn grades(grid: &Grid<'_>) -> Html {
     html! {
         section #grades {
             h2 { "Systems" }
@@ -47,7 +47,7 @@ fn grades(grid: &Grid<'_>) -> Markup {
     }
 }
 
-fn result(row: &Row<'_>) -> Markup {
+fn result(row: &Row<'_>) -> Html {
     html! {
         td.(row.status) {
             @if let Some(case) = row.example() {
@@ -59,7 +59,7 @@ fn result(row: &Row<'_>) -> Markup {
     }
 }
 
-pub(super) fn grid(suite: &Suite) -> Markup {
+pub(super) fn grid(suite: &Suite) -> Html {
     let grid = Grid::of(suite);
     html! {
         @if grades::are_shown(suite) { (grades(&grid)) }
@@ -91,7 +91,7 @@ pub(super) fn grid(suite: &Suite) -> Markup {
     }
 }
 
-fn cell(row: &Row<'_>, cell: &Cell<'_>) -> Markup {
+fn cell(row: &Row<'_>, cell: &Cell<'_>) -> Html {
     let runs = counted(cell.count as u64, "run", "runs");
     let finding = cell.case.findings.first();
     let found = finding.map_or(&cell.case.summary, |finding| &finding.signature);
@@ -113,7 +113,7 @@ fn cell(row: &Row<'_>, cell: &Cell<'_>) -> Markup {
 }
 
 /// A link to the report of a case, or else to what was tested of its system.
-fn link(case: &Case, text: &str, explanation: &str) -> Markup {
+fn link(case: &Case, text: &str, explanation: &str) -> Html {
     let target = match &case.info.run {
         Some(run) => format!("./{run}/report.html"),
         None => format!("#tested-{}", case.system()),

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use maud::{Markup, html};
+use maud::{Html, html};
 use rashomon_core::FaultKind;
 use rashomon_results::describe::{clean, counted};
 use rashomon_results::services::ServiceTable;
@@ -12,7 +12,7 @@ use rashomon_results::{Case, PointCoverage, Status, Suite, SuiteSystem};
 
 use crate::run::service_table;
 
-pub(super) fn section(suite: &Suite) -> Markup {
+pub(super) fn section(suite: &Suite) -> Html {
     let mut systems = by_system(&suite.cases);
     for cases in systems.values_mut() {
         cases.retain(|case| case.info.workload.is_some());
@@ -30,7 +30,7 @@ pub(super) fn section(suite: &Suite) -> Markup {
 }
 
 /// The table of one system. Only a suite says what its system has `supported`; a single run does not.
-fn table(system: &str, cases: &[&Case], supported: Option<&SuiteSystem>) -> Markup {
+fn table(system: &str, cases: &[&Case], supported: Option<&SuiteSystem>) -> Html {
     let untested = untested::of_cases(cases, &[]);
     let mut workloads: BTreeSet<&String> = cases.iter().flat_map(|case| &case.info.workload).collect();
     let mut faults: BTreeSet<FaultKind> = untested.iter().map(|fault| fault.kind).collect();
@@ -81,7 +81,7 @@ fn table(system: &str, cases: &[&Case], supported: Option<&SuiteSystem>) -> Mark
     }
 }
 
-fn points(coverage: &PointCoverage, kinds: &[FaultKind]) -> Markup {
+fn points(coverage: &PointCoverage, kinds: &[FaultKind]) -> Html {
     html! {
         @for summary in coverage.summaries() {
             details {

@@ -3,7 +3,7 @@
 
 use std::time::Duration;
 
-use maud::{Markup, html};
+use maud::{Html, html};
 use rashomon_core::{Anomaly, Op, Time, Value};
 use rashomon_results::Blame;
 use rashomon_results::anomalies::{Group, moment};
@@ -27,7 +27,7 @@ const EVIDENCE: usize = 12_000;
 /// Maximum number of isolation levels, or of further anomalies, in a list.
 const LINES: usize = 20;
 
-pub(crate) fn section(parts: &Parts<'_>, spans: &[FaultSpan], trails: &Trails) -> Markup {
+pub(crate) fn section(parts: &Parts<'_>, spans: &[FaultSpan], trails: &Trails) -> Html {
     let all = parts.groups();
     if all.is_empty() {
         return html! {};
@@ -50,7 +50,7 @@ pub(crate) fn section(parts: &Parts<'_>, spans: &[FaultSpan], trails: &Trails) -
 
 /// Renders a group of anomalies with the same name: the first in full, and the others as a list. `number` is
 /// the index of the group on the page.
-fn one(group: &Group<'_>, parts: &Parts<'_>, spans: &[FaultSpan], trails: &Trails, number: usize) -> Markup {
+fn one(group: &Group<'_>, parts: &Parts<'_>, spans: &[FaultSpan], trails: &Trails, number: usize) -> Html {
     let (checker, anomaly) = (group.checker, group.first);
     let id = format!("why-{}", number + 1);
     let cycle = Cycle::of(anomaly);
@@ -59,11 +59,11 @@ fn one(group: &Group<'_>, parts: &Parts<'_>, spans: &[FaultSpan], trails: &Trail
     let mut shown = describe::essential(anomaly, &core, &impossible, OPS);
     shown.drain(..shown.len().saturating_sub(MAX_OPS));
     let marked = transactions::marked(anomaly, parts.history, &impossible);
-    let link = |subject: &Subject, text: Markup| {
+    let link = |subject: &Subject, text: Html| {
         Some(stepper::trail_link(trails.position(subject)?, trail_start(subject, &core)?, &text))
     };
     let titled = |subject: Subject| link(&subject, trail_title(&subject, cycle.as_ref(), &parts.noun()));
-    let links: Vec<Markup> = Subject::all_of(anomaly, parts.history).into_iter().filter_map(titled).collect();
+    let links: Vec<Html> = Subject::all_of(anomaly, parts.history).into_iter().filter_map(titled).collect();
     html! {
         article {
             h3 {
@@ -136,7 +136,7 @@ fn trail_start(subject: &Subject, core: &[Pair<'_>]) -> Option<Time> {
 }
 
 /// The title of a trail, with the name that a transaction has in the drawing of its cycle.
-fn trail_title(subject: &Subject, cycle: Option<&Cycle>, noun: &str) -> Markup {
+fn trail_title(subject: &Subject, cycle: Option<&Cycle>, noun: &str) -> Html {
     html! {
         (subject.title(noun))
         @if let Subject::Operation(index) = subject && let Some(name) = cycle.and_then(|cycle| cycle.name_of(*index)) {
@@ -146,7 +146,7 @@ fn trail_title(subject: &Subject, cycle: Option<&Cycle>, noun: &str) -> Markup {
 }
 
 /// Says when an anomaly arose, and lists its suspects.
-fn window(blame: &Blame, spans: &[FaultSpan]) -> Markup {
+fn window(blame: &Blame, spans: &[FaultSpan]) -> Html {
     let shown = swimlanes::suspects(blame, spans);
     html! {
         p.blame {
@@ -171,7 +171,7 @@ fn window(blame: &Blame, spans: &[FaultSpan]) -> Markup {
     }
 }
 
-fn others(group: &Group<'_>, noun: &str) -> Markup {
+fn others(group: &Group<'_>, noun: &str) -> Html {
     let listed = &group.others[..group.others.len().min(LINES)];
     let more = group.count - 1 - listed.len() as u64;
     html! {
@@ -201,7 +201,7 @@ fn core<'a>(parts: &Parts<'a>, anomaly: &Anomaly, cycle: Option<&Cycle>) -> Vec<
     core
 }
 
-fn evidence(anomaly: &Anomaly) -> Markup {
+fn evidence(anomaly: &Anomaly) -> Html {
     // Only violated invariants have a `promise`. Their evidence only repeats the explanation with a time.
     let time = if anomaly.details.contains_key("promise") {
         anomaly.details.get("time").and_then(Value::as_u64).map(Time)
@@ -222,7 +222,7 @@ fn evidence(anomaly: &Anomaly) -> Markup {
 }
 
 /// The weakest isolation levels that an anomaly rules out.
-fn ruled_out(anomaly: &Anomaly) -> Markup {
+fn ruled_out(anomaly: &Anomaly) -> Html {
     let levels = anomaly.details.get("rules_out").and_then(Value::as_array);
     let levels: Vec<String> = levels
         .into_iter()
@@ -239,7 +239,7 @@ fn ruled_out(anomaly: &Anomaly) -> Markup {
 }
 
 /// Describes the arrows of the drawing as text.
-fn precedence(pairs: &[Pair<'_>]) -> Markup {
+fn precedence(pairs: &[Pair<'_>]) -> Html {
     const MANY: usize = 8;
     let before = swimlanes::precedence(pairs);
     html! {
@@ -259,7 +259,7 @@ fn precedence(pairs: &[Pair<'_>]) -> Markup {
     }
 }
 
-fn legend(order: Option<&LongestOrder>, impossible: &[u64]) -> Markup {
+fn legend(order: Option<&LongestOrder>, impossible: &[u64]) -> Html {
     html! {
         p.hint {
             "Left to right in the order of events, not to scale. An arrow: one operation ended before the other started, "
@@ -281,7 +281,7 @@ fn table(
     impossible: &[u64],
     cycle: Option<&Cycle>,
     has_times: bool,
-) -> Markup {
+) -> Html {
     html! {
         div.wide {
             table.full {

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use maud::{Markup, html};
+use maud::{Html, html};
 use rashomon_core::rpc::ErrorCode;
 use rashomon_core::{Kind, Op, Time};
 use rashomon_results::describe;
@@ -144,7 +144,7 @@ fn uptime(parts: &Parts<'_>, start: Time, end: Time) -> Uptime {
     Observations { start, end, rate, requests, ..Observations::default() }.uptime()
 }
 
-pub(crate) fn section(parts: &Parts<'_>, spans: &[FaultSpan], operations: &Operations, end: Time) -> Markup {
+pub(crate) fn section(parts: &Parts<'_>, spans: &[FaultSpan], operations: &Operations, end: Time) -> Html {
     // While nodes start or settle, no client runs. That is not an outage.
     let totals = parts.verdict.map(|verdict| verdict.totals).filter(|totals| totals.tested > Time::ZERO);
     let (from, to) = totals
@@ -201,7 +201,7 @@ pub(crate) fn section(parts: &Parts<'_>, spans: &[FaultSpan], operations: &Opera
     }
 }
 
-fn row(parts: &Parts<'_>, span: &FaultSpan, availability: &Availability, end: Time) -> Markup {
+fn row(parts: &Parts<'_>, span: &FaultSpan, availability: &Availability, end: Time) -> Html {
     let to = span.to.unwrap_or(end);
     let recovery = parts.verdict.and_then(|verdict| Recovery::after(span.id, &verdict.recoveries));
     let took_effect = span.impact.as_ref().is_none_or(|impact| impact.took_effect);
@@ -240,11 +240,11 @@ fn row(parts: &Parts<'_>, span: &FaultSpan, availability: &Availability, end: Ti
     }
 }
 
-fn notes(span: &FaultSpan) -> Markup {
+fn notes(span: &FaultSpan) -> Html {
     html! { @for note in span.notes.iter().take(3) { span.planned { (describe::clean(note, 200)) } } }
 }
 
-fn counts(period: &Period) -> Markup {
+fn counts(period: &Period) -> Html {
     let share = |count: u64| format!("flex-grow:{}", count * 1000 / period.ops().max(1));
     html! {
         @for count in period.counts { td.number { (describe::count(count)) } }
@@ -265,7 +265,7 @@ fn counts(period: &Period) -> Markup {
 }
 
 /// Renders the total effect of each kind of fault.
-pub(crate) fn coverage(parts: &Parts<'_>) -> Markup {
+pub(crate) fn coverage(parts: &Parts<'_>) -> Html {
     let coverage = parts.verdict.map_or_default(|verdict| &verdict.coverage[..]);
     html! {
         section #faults {

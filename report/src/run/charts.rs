@@ -1,13 +1,13 @@
 //! The timeline and the curves. Scripts draw them from the data of the page, so that they fit any width.
 
-use maud::{Markup, html};
+use maud::{Html, html};
 use rashomon_core::{Time, Validity};
 use rashomon_results::describe;
 
 use super::data::{Operations, Shown};
 use super::{Parts, state};
 
-pub(crate) fn timeline(parts: &Parts<'_>, operations: &Operations, shown: &Shown, end: Time) -> Markup {
+pub(crate) fn timeline(parts: &Parts<'_>, operations: &Operations, shown: &Shown, end: Time) -> Html {
     html! {
         section #timeline {
             h2 { "Timeline" }
@@ -53,7 +53,7 @@ pub(crate) fn timeline(parts: &Parts<'_>, operations: &Operations, shown: &Shown
 }
 
 /// How many operations the timeline shows, and how many it only counts.
-fn completeness(shown: &Shown, parts: &Parts<'_>) -> Markup {
+fn completeness(shown: &Shown, parts: &Parts<'_>) -> Html {
     let counted: u64 = shown.counted.iter().sum();
     html! {
         p.details {
@@ -81,7 +81,7 @@ fn completeness(shown: &Shown, parts: &Parts<'_>) -> Markup {
     }
 }
 
-fn legend(parts: &Parts<'_>) -> Markup {
+fn legend(parts: &Parts<'_>) -> Html {
     html! {
         ul.legend {
             li.ok { "ok" } li.fail { "fail" } li.info { "info" } li.impossible { "impossible" }
@@ -91,7 +91,7 @@ fn legend(parts: &Parts<'_>) -> Markup {
     }
 }
 
-pub(crate) fn curves(operations: &Operations) -> Markup {
+pub(crate) fn curves(operations: &Operations) -> Html {
     html! {
         section #latency {
             h2 { "Latency and rate" }

@@ -1,6 +1,6 @@
 //! The last file operations before each crash, and what the crash did to them.
 
-use maud::{Markup, html};
+use maud::{Html, html};
 use rashomon_core::{Anomaly, Validity};
 use rashomon_results::describe;
 use rashomon_results::losses;
@@ -59,7 +59,7 @@ pub(super) fn text(parts: &Parts<'_>, anomaly: &Anomaly) -> String {
     format!("{}\n{LEGEND}\n\n{}", title(crash), lines.join("\n"))
 }
 
-pub(super) fn section(parts: &Parts<'_>) -> Markup {
+pub(super) fn section(parts: &Parts<'_>) -> Html {
     let Some(last) = parts.crashes.len().checked_sub(1) else { return html! {} };
     let suspect = logs::drawn(parts).first().and_then(|anomaly| suspect(parts, anomaly));
     let middle = suspect.unwrap_or(last);
@@ -92,7 +92,7 @@ pub(super) fn section(parts: &Parts<'_>) -> Markup {
     }
 }
 
-fn table(crash: &Crash) -> Markup {
+fn table(crash: &Crash) -> Html {
     let rows = rows(crash);
     let omitted = crash.omitted.saturating_add((crash.operations.len() - rows.len()) as u64);
     html! {

@@ -1,6 +1,6 @@
 //! The isolation levels that a history shows, as tables.
 
-use maud::{Markup, html};
+use maud::{Html, html};
 use rashomon_core::{Map, Value, Verdict};
 use rashomon_results::describe;
 
@@ -33,7 +33,7 @@ pub(crate) fn is_available(parts: &Parts<'_>) -> bool {
     tables(parts).next().is_some()
 }
 
-pub(crate) fn section(parts: &Parts<'_>) -> Markup {
+pub(crate) fn section(parts: &Parts<'_>) -> Html {
     html! {
         @if is_available(parts) {
             section #levels {
@@ -44,12 +44,12 @@ pub(crate) fn section(parts: &Parts<'_>) -> Markup {
     }
 }
 
-fn tables<'a>(parts: &Parts<'a>) -> impl Iterator<Item = Markup> + use<'a> {
+fn tables<'a>(parts: &Parts<'a>) -> impl Iterator<Item = Html> + use<'a> {
     let checkers = parts.verdict.map_or_default(|verdict| &verdict.checkers[..]);
     checkers.iter().filter_map(table)
 }
 
-fn table(verdict: &Verdict) -> Option<Markup> {
+fn table(verdict: &Verdict) -> Option<Html> {
     let table = verdict.stats.get("levels")?.as_object()?;
     let rows: Vec<&str> = LEVELS.into_iter().filter(|level| table.contains_key(*level)).collect();
     if rows.is_empty() {
@@ -75,7 +75,7 @@ fn table(verdict: &Verdict) -> Option<Markup> {
     })
 }
 
-fn cell(table: &Map<String, Value>, level: &str, column: &str) -> Markup {
+fn cell(table: &Map<String, Value>, level: &str, column: &str) -> Html {
     let word = table.get(level).and_then(|row| row.get(column)).and_then(Value::as_str);
     match word {
         Some("holds") => html! { span.cell.valid { "holds" } },

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use maud::{Markup, html};
+use maud::{Html, html};
 use rashomon_core::{Anomaly, History, LaneState, ProbeKind, Time};
 use rashomon_results::ScheduleEvent;
 use rashomon_results::anomalies::moment;
@@ -132,7 +132,7 @@ pub(super) fn without_module(line: &str) -> String {
     short.unwrap_or_else(|| line.to_owned())
 }
 
-pub(super) fn pane(parts: &Parts<'_>) -> Markup {
+pub(super) fn pane(parts: &Parts<'_>) -> Html {
     if !is_available(parts) {
         return html! {};
     }

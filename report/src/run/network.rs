@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use maud::{Markup, html};
+use maud::{Html, html};
 use rashomon_core::switch::LinkCounts;
 use rashomon_core::{Link, NodeId, NodeNames};
 use rashomon_results::describe;
@@ -14,7 +14,7 @@ use super::Parts;
 /// Maximum number of nodes that the matrix shows.
 const MAX: usize = 16;
 
-pub(crate) fn section(parts: &Parts<'_>) -> Markup {
+pub(crate) fn section(parts: &Parts<'_>) -> Html {
     html! {
         section #network {
             h2 { "Network and nodes" }
@@ -73,7 +73,7 @@ fn sum(network: &Network) -> LinkCounts {
     total
 }
 
-fn matrix(network: &Network, names: &NodeNames) -> Markup {
+fn matrix(network: &Network, names: &NodeNames) -> Html {
     let nodes: BTreeSet<NodeId> =
         network.links.iter().flat_map(|report| [report.link.from, report.link.to]).collect();
     let shown: Vec<NodeId> = nodes.iter().copied().take(MAX).collect();
@@ -117,7 +117,7 @@ fn matrix(network: &Network, names: &NodeNames) -> Markup {
     }
 }
 
-fn cell(network: &Network, link: Link) -> Markup {
+fn cell(network: &Network, link: Link) -> Html {
     let Some(report) = network.links.iter().find(|report| report.link == link) else {
         return html! { td.none { @if link.from != link.to { "0" } } };
     };
@@ -151,7 +151,7 @@ enum Column {
     Files,
 }
 
-fn nodes(parts: &Parts<'_>) -> Markup {
+fn nodes(parts: &Parts<'_>) -> Html {
     let reports = parts.network.map_or_default(|network| &network.nodes[..]);
     let columns = [
         (Column::Role, reports.iter().any(|report| report.role.is_some())),
@@ -185,7 +185,7 @@ fn nodes(parts: &Parts<'_>) -> Markup {
     }
 }
 
-fn node(report: &NodeReport, parts: &Parts<'_>, columns: &[Column]) -> Markup {
+fn node(report: &NodeReport, parts: &Parts<'_>, columns: &[Column]) -> Html {
     let log = parts.logs.iter().find(|log| log.node == parts.names().of(report.node));
     html! {
         tr class=[report.crash.as_ref().map(|_| "warn")] {
@@ -204,6 +204,6 @@ fn node(report: &NodeReport, parts: &Parts<'_>, columns: &[Column]) -> Markup {
 }
 
 /// Links to the files of a node.
-fn files(log: &NodeLog) -> Markup {
+fn files(log: &NodeLog) -> Html {
     html! { @for file in &log.files { a href=(file) { (file.rsplit('/').next().unwrap_or(file)) } " " } }
 }

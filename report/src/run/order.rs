@@ -1,6 +1,6 @@
 //! The longest order in which the operations of an anomaly can take effect, and why no operation can follow.
 
-use maud::{Markup, html};
+use maud::{Html, html};
 use rashomon_core::{Anomaly, History};
 use rashomon_results::describe;
 use serde_json::Value;
@@ -78,7 +78,7 @@ impl LongestOrder {
     }
 
     /// Renders the order as a list.
-    pub(crate) fn list(&self, history: &History) -> Markup {
+    pub(crate) fn list(&self, history: &History) -> Html {
         let name = |op: u64| {
             history.op(op).map_or_else(
                 || format!("op {op}"),

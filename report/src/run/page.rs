@@ -3,7 +3,7 @@
 use std::path::PathBuf;
 use std::time::Duration;
 
-use maud::{DOCTYPE, Markup, PreEscaped, html};
+use maud::{DOCTYPE, Html, html};
 use rashomon_core::{History, Op, Time, Verdict};
 use rashomon_results::anomalies::moment;
 use rashomon_results::describe;
@@ -127,7 +127,7 @@ fn page(parts: &Parts<'_>) -> String {
                 meta name="color-scheme" content="light dark";
                 meta name="generator" content="rashomon";
                 title { (word(parts)) " - " (describe::clean(parts.title, 120)) }
-                style { (PreEscaped(STYLE)) (PreEscaped(stepper::STYLE)) }
+                style { (Html::from_already_escaped_const(STYLE)) (Html::from_already_escaped_const(stepper::STYLE)) }
             }
             body {
                 a.skip href="#verdict" { "To the verdict" }
@@ -158,9 +158,9 @@ fn page(parts: &Parts<'_>) -> String {
                     (plan(parts))
                 }
                 footer { "Made by Rashomon. This page works offline and without other files." }
-                div #trace hidden data-gzip=(PreEscaped(&trace.text)) {}
-                script #data type="application/json" { (PreEscaped(data.json())) }
-                script { (PreEscaped(SCRIPTS.join("\n"))) }
+                div #trace hidden data-gzip=(Html::from_already_escaped(trace.text.clone())) {}
+                script #data type="application/json" { (Html::from_already_escaped(data.json())) }
+                script { (Html::from_already_escaped(SCRIPTS.join("\n"))) }
             }
         }
     };
@@ -172,7 +172,7 @@ fn is_measured(parts: &Parts<'_>) -> bool {
     parts.left_out == 0 && parts.has_times()
 }
 
-fn contents(parts: &Parts<'_>) -> Markup {
+fn contents(parts: &Parts<'_>) -> Html {
     let sections = [
         ("verdict", "Verdict", true),
         ("anomaly", "Anomaly", !parts.groups().is_empty()),
@@ -196,7 +196,7 @@ fn contents(parts: &Parts<'_>) -> Markup {
 }
 
 /// Renders the search field. It stays hidden until the page's script shows it.
-fn search(noun: &str) -> Markup {
+fn search(noun: &str) -> Html {
     html! {
         form.search role="search" hidden {
             input type="search" placeholder="Search operations and logs" aria-label="Search operations and logs"
@@ -214,7 +214,7 @@ fn word(parts: &Parts<'_>) -> String {
         .map_or_else(|| "NOT CHECKED".to_owned(), |verdict| verdict.status.to_string().to_uppercase())
 }
 
-fn verdict(parts: &Parts<'_>, operations: &Operations) -> Markup {
+fn verdict(parts: &Parts<'_>, operations: &Operations) -> Html {
     let class = parts.verdict.map_or("unknown".to_owned(), |verdict| verdict.status.to_string());
     html! {
         section #verdict class={ "verdict " (class) } aria-label="Verdict" {
@@ -266,7 +266,7 @@ fn verdict(parts: &Parts<'_>, operations: &Operations) -> Markup {
     }
 }
 
-fn seeded_bugs(info: &RunInfo) -> Markup {
+fn seeded_bugs(info: &RunInfo) -> Html {
     html! {
         @for SeededBug { bug, summary, anomaly } in &info.seeded {
             div.note {
@@ -282,7 +282,7 @@ fn seeded_bugs(info: &RunInfo) -> Markup {
 }
 
 /// Renders text as HTML, with the parts between backquotes as code.
-pub(super) fn with_code(text: &str) -> Markup {
+pub(super) fn with_code(text: &str) -> Html {
     html! {
         @for (position, part) in describe::clean(text, 1000).split('`').enumerate() {
             @if position % 2 == 1 { code { (part) } } @else { (part) }
@@ -292,7 +292,7 @@ pub(super) fn with_code(text: &str) -> Markup {
 
 /// Renders the section on allowed behaviour that looks like a bug. It is far from the verdict on the page, so
 /// that readers do not mistake it for the cause of a violation.
-fn allowed_behaviours(parts: &Parts<'_>) -> Markup {
+fn allowed_behaviours(parts: &Parts<'_>) -> Html {
     html! {
         @if let Some(verdict) = parts.verdict && !verdict.allowed_behaviours.is_empty() {
             section #allowed {
@@ -304,7 +304,7 @@ fn allowed_behaviours(parts: &Parts<'_>) -> Markup {
     }
 }
 
-fn findings(verdict: &RunVerdict) -> Markup {
+fn findings(verdict: &RunVerdict) -> Html {
     html! {
         @for finding in &verdict.findings {
             div.note {
@@ -320,7 +320,7 @@ fn findings(verdict: &RunVerdict) -> Markup {
 }
 
 /// Renders the measured outage, recovery time and latency, and lists what the run did not test.
-fn limits(verdict: &RunVerdict) -> Markup {
+fn limits(verdict: &RunVerdict) -> Html {
     let show = |metric: Metric| {
         let reading = verdict.measurement.as_ref()?.readings.get(&metric)?;
         Some(format!("{} {}", metric.label(), metric.show(*reading)))
@@ -338,7 +338,7 @@ fn limits(verdict: &RunVerdict) -> Markup {
 }
 
 /// Renders how many trials passed and failed, as a line that expands into a table of all trials.
-fn trial_list(all: &[TrialResult]) -> Markup {
+fn trial_list(all: &[TrialResult]) -> Html {
     html! {
         @if let Some(tally) = trials::tally(all) {
             details #trials {
@@ -355,12 +355,12 @@ fn trial_list(all: &[TrialResult]) -> Markup {
 }
 
 /// A link to the report of another cluster of the same test, whose folder is beside this one.
-fn link_to_run(folder: &str) -> Markup {
+fn link_to_run(folder: &str) -> Html {
     html! { a href={ "../" (folder.rsplit('/').next().unwrap_or_default()) "/report.html" } { "its report" } }
 }
 
 /// The statistics and the routine notes.
-fn details(parts: &Parts<'_>) -> Markup {
+fn details(parts: &Parts<'_>) -> Html {
     html! {
         @if let Some(verdict) = parts.verdict {
             section #notes {
@@ -376,7 +376,7 @@ fn details(parts: &Parts<'_>) -> Markup {
     }
 }
 
-fn notes<'a>(notes: impl Iterator<Item = &'a Note>) -> Markup {
+fn notes<'a>(notes: impl Iterator<Item = &'a Note>) -> Html {
     html! {
         @for note in notes.take(LINES) {
             div.note {
@@ -387,7 +387,7 @@ fn notes<'a>(notes: impl Iterator<Item = &'a Note>) -> Markup {
     }
 }
 
-fn errors(verdict: &RunVerdict) -> Markup {
+fn errors(verdict: &RunVerdict) -> Html {
     html! {
         @if !verdict.errors.is_empty() {
             div.wide { table.full {
@@ -416,7 +416,7 @@ fn subject(parts: &Parts<'_>) -> Option<String> {
     (!words.is_empty()).then(|| words.join(" · "))
 }
 
-fn missing(parts: &Parts<'_>, operations: &Operations) -> Markup {
+fn missing(parts: &Parts<'_>, operations: &Operations) -> Html {
     let mut notes = parts.missing.to_vec();
     if parts.history.torn() {
         notes.push(
@@ -444,7 +444,7 @@ fn missing(parts: &Parts<'_>, operations: &Operations) -> Markup {
     }
 }
 
-fn list(lines: &[String]) -> Markup {
+fn list(lines: &[String]) -> Html {
     html! {
         ul {
             @for line in lines.iter().take(LINES) { li { (describe::clean(line, 1000)) } }
@@ -453,7 +453,7 @@ fn list(lines: &[String]) -> Markup {
     }
 }
 
-fn checkers<'a>(verdict: &RunVerdict, rows: impl Iterator<Item = &'a Verdict>) -> Markup {
+fn checkers<'a>(verdict: &RunVerdict, rows: impl Iterator<Item = &'a Verdict>) -> Html {
     html! {
         ul.checkers {
             @for checker in rows.take(LINES) {
@@ -473,11 +473,11 @@ fn checkers<'a>(verdict: &RunVerdict, rows: impl Iterator<Item = &'a Verdict>) -
 }
 
 /// A verdict in its colour.
-fn mark(status: Status) -> Markup {
+fn mark(status: Status) -> Html {
     html! { span class={ "mark " (status) } { (status) } }
 }
 
-fn statistics(totals: &Totals, ended: Option<&str>) -> Markup {
+fn statistics(totals: &Totals, ended: Option<&str>) -> Html {
     let since_start = |time: Time| describe::span(time.since(Time::ZERO));
     let mut statistics = vec![
         ("operations", describe::count(totals.ops)),
@@ -498,7 +498,7 @@ fn statistics(totals: &Totals, ended: Option<&str>) -> Markup {
     }
 }
 
-fn plan(parts: &Parts<'_>) -> Markup {
+fn plan(parts: &Parts<'_>) -> Html {
     html! {
         section #plan {
             h2 { "Plan" }

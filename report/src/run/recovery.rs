@@ -3,7 +3,7 @@
 
 use std::collections::BTreeMap;
 
-use maud::{Markup, html};
+use maud::{Html, html};
 use rashomon_core::Time;
 use rashomon_core::recovery::{Judgement, SampleResult, Series, Signal, Tally, Timeline};
 use rashomon_results::JudgedTimeline;
@@ -17,7 +17,7 @@ const COLUMNS: u64 = 100;
 /// Maximum number of rows for faults, and for signals.
 const MAX_ROWS: usize = 40;
 
-pub(super) fn section(parts: &Parts<'_>, spans: &[FaultSpan]) -> Markup {
+pub(super) fn section(parts: &Parts<'_>, spans: &[FaultSpan]) -> Html {
     html! {
         @if !parts.failed_recoveries.is_empty() {
             section #recovery {
@@ -36,7 +36,7 @@ fn chart(
     parts: &Parts<'_>,
     spans: &[FaultSpan],
     JudgedTimeline { judgement, timeline }: &JudgedTimeline,
-) -> Markup {
+) -> Html {
     let Some(outage) = judgement.outage() else { return html! {} };
     let names = parts.names();
     let label = |signal: &Signal| describe::clean(&names.apply(&signal.to_string()).replace('`', ""), 60);
@@ -72,7 +72,7 @@ fn chart(
 }
 
 /// A row whose bars show the share of the time that stalls have taken.
-fn stalls(timeline: &Timeline) -> Markup {
+fn stalls(timeline: &Timeline) -> Html {
     let span = timeline.from..timeline.until;
     html! {
         @if !timeline.stalls.is_empty() {
@@ -88,7 +88,7 @@ fn stalls(timeline: &Timeline) -> Markup {
     }
 }
 
-fn bars(timeline: &Timeline, series: &Series) -> Markup {
+fn bars(timeline: &Timeline, series: &Series) -> Html {
     let column = |time| ((position(timeline, time) * COLUMNS as f64) as u64).min(COLUMNS - 1);
     let mut columns = BTreeMap::<u64, Tally>::new();
     for (index, sample) in series.samples.iter().enumerate() {

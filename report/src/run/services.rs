@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use maud::{Markup, html};
+use maud::{Html, html};
 use rashomon_core::NodeId;
 use rashomon_results::Status;
 use rashomon_results::describe;
@@ -25,7 +25,7 @@ pub(super) fn table<'a>(parts: &Parts<'a>) -> Option<&'a ServiceTable> {
     (table.services.len() > 1).then_some(table)
 }
 
-pub(super) fn section(parts: &Parts<'_>) -> Markup {
+pub(super) fn section(parts: &Parts<'_>) -> Html {
     let Some(table) = table(parts) else { return html! {} };
     html! {
         section #services {
@@ -41,7 +41,7 @@ pub(super) fn section(parts: &Parts<'_>) -> Markup {
 }
 
 /// The table of services against faults.
-pub(crate) fn matrix(table: &ServiceTable) -> Markup {
+pub(crate) fn matrix(table: &ServiceTable) -> Html {
     html! {
         @if !table.faults.is_empty() {
             div.wide { table.matrix {
@@ -53,7 +53,7 @@ pub(crate) fn matrix(table: &ServiceTable) -> Markup {
     }
 }
 
-fn row(table: &ServiceTable, service: &str) -> Markup {
+fn row(table: &ServiceTable, service: &str) -> Html {
     html! {
         tr {
             th scope="row" { (describe::clean(service, 40)) }
@@ -99,7 +99,7 @@ fn layout<'a>(
     services.iter().map(place).collect()
 }
 
-fn drawing(table: &ServiceTable) -> Markup {
+fn drawing(table: &ServiceTable) -> Html {
     let clients = NodeId::CLIENTS.to_string();
     let own = table.services.iter().filter(|service| *service != ALL).take(MAX);
     let services: Vec<&str> = [&clients].into_iter().chain(own).map(String::as_str).collect();

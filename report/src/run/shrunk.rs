@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use maud::{Markup, html};
+use maud::{Html, html};
 use rashomon_core::{Time, TraceEvent};
 use rashomon_results::anomalies::moment;
 use rashomon_results::describe;
@@ -21,7 +21,7 @@ struct Cause {
     text: String,
 }
 
-pub(super) fn section(parts: &Parts<'_>, spans: &[FaultSpan]) -> Markup {
+pub(super) fn section(parts: &Parts<'_>, spans: &[FaultSpan]) -> Html {
     let Some(shrunk) = parts.shrunk else { return html! {} };
     let anomaly = parts.verdict.and_then(|verdict| shrunk.finding.among(&verdict.checkers).next());
     let end = anomaly.and_then(|anomaly| moment(anomaly, parts.history)).unwrap_or(Time::MAX);
@@ -80,7 +80,7 @@ fn causes(parts: &Parts<'_>, spans: &[FaultSpan]) -> impl Iterator<Item = Cause>
 }
 
 /// Compares the size of the run before and after shrinking.
-fn statistics(shrunk: &Shrunk) -> Markup {
+fn statistics(shrunk: &Shrunk) -> Html {
     let (before, after) = (&shrunk.before, &shrunk.after);
     let rows = [
         ("faults", before.faults, after.faults),

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::f64::consts::TAU;
 use std::fmt::Write as _;
 
-use maud::{Markup, html};
+use maud::{Html, html};
 use rashomon_core::{LaneState, NodeId, Time};
 use rashomon_results::describe;
 
@@ -24,11 +24,11 @@ pub(crate) fn is_available(parts: &Parts<'_>) -> bool {
     !shown(parts).is_empty()
 }
 
-pub(crate) fn views(parts: &Parts<'_>, end: Time) -> Markup {
+pub(crate) fn views(parts: &Parts<'_>, end: Time) -> Html {
     html! { @for view in &shown(parts) { (one(view, end)) } }
 }
 
-fn one(shown: &ShownView<'_>, end: Time) -> Markup {
+fn one(shown: &ShownView<'_>, end: Time) -> Html {
     let left_out: u64 = shown.lanes.iter().map(|lane| lane.left_out).sum();
     html! {
         p.hint { b { (describe::clean(&shown.view.name, 80)) ": " } (describe::clean(&shown.view.summary, 400)) }
@@ -64,7 +64,7 @@ fn has_rings(lane: &ShownLane<'_>) -> bool {
 }
 
 /// Draws the longest-lived rings and the final ring.
-fn rings(lane: &ShownLane<'_>, end: Time) -> Markup {
+fn rings(lane: &ShownLane<'_>, end: Time) -> Html {
     let ends = lane.changes.iter().skip(1).map(|(at, _)| *at).chain([end]);
     let mut periods: Vec<Period<'_>> = lane
         .changes
@@ -95,7 +95,7 @@ fn rings(lane: &ShownLane<'_>, end: Time) -> Markup {
     }
 }
 
-fn circle(period: &Period<'_>, before: Option<&Period<'_>>) -> Markup {
+fn circle(period: &Period<'_>, before: Option<&Period<'_>>) -> Html {
     let Period { from, to, text, owners } = period;
     let mut parts: BTreeMap<&str, Vec<usize>> = BTreeMap::new();
     for (part, owner) in owners.iter().enumerate() {

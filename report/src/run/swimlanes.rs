@@ -7,7 +7,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use maud::{Markup, html};
+use maud::{Html, html};
 use rashomon_core::{Anomaly, Kind, NodeId, Op, Process, Time};
 use rashomon_results::Blame;
 use rashomon_results::describe::{self, Pair};
@@ -143,7 +143,7 @@ pub(crate) fn draw(
     anomaly: &Anomaly,
     spans: &[FaultSpan],
     parts: &Parts<'_>,
-) -> Markup {
+) -> Html {
     let cycle = Cycle::of(anomaly);
     let columns = Columns::new(pairs, impossible, cycle.as_ref());
     let faults = Blame::of(anomaly).map_or_else(|| active(pairs, spans), |blame| suspects(&blame, spans));
@@ -267,7 +267,7 @@ fn active<'s>(pairs: &[Pair<'_>], spans: &'s [FaultSpan]) -> Vec<&'s FaultSpan> 
         .collect()
 }
 
-fn band(span: &FaultSpan, number: usize, columns: &Columns, bottom: f64) -> Markup {
+fn band(span: &FaultSpan, number: usize, columns: &Columns, bottom: f64) -> Html {
     let left = columns.at(span.from);
     let right = span.to.map_or(columns.end() + TAIL, |to| columns.at(to)).max(left + 3.0);
     let y = 2.0 + number as f64 * BAND;
@@ -292,7 +292,7 @@ fn operation(
     is_impossible: bool,
     edge: f64,
     order: Option<&LongestOrder>,
-) -> Markup {
+) -> Html {
     let outcome = match op.completion.map(|op| op.kind) {
         Some(Kind::Ok | Kind::Invoke) => "ok",
         Some(Kind::Fail) => "fail",

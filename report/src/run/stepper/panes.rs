@@ -1,6 +1,6 @@
 //! The controls of the cursor, and the panes that follow it.
 
-use maud::{Markup, html};
+use maud::{Html, html};
 use rashomon_core::{Time, Trace};
 use rashomon_results::describe;
 use rashomon_results::trails::Trails;
@@ -27,12 +27,12 @@ pub(crate) fn is_available(parts: &Parts<'_>) -> bool {
 }
 
 /// A link that moves the cursor to a time.
-pub(crate) fn link(time: Time, text: &str) -> Markup {
+pub(crate) fn link(time: Time, text: &str) -> Html {
     html! { a.moment href=(fragment(time)) { (text) } }
 }
 
 /// A link that shows only the trail at `position`, and moves the cursor to a time.
-pub(crate) fn trail_link(position: usize, time: Time, text: &Markup) -> Markup {
+pub(crate) fn trail_link(position: usize, time: Time, text: &Html) -> Html {
     html! { a.trail href={ (fragment(time)) "&trail=" (position) } title="Show the steps that mention it" { (text) } }
 }
 
@@ -42,7 +42,7 @@ fn fragment(time: Time) -> String {
 }
 
 /// The buttons and the overview, which stay on the screen above everything that follows the cursor.
-pub(crate) fn controls() -> Markup {
+pub(crate) fn controls() -> Html {
     let button = |action: &str, text: &str, title: &str| {
         html! { button type="button" data-do=(action) title=(title) aria-label=(title) { (text) } }
     };
@@ -78,7 +78,7 @@ pub(crate) fn controls() -> Markup {
     }
 }
 
-pub(crate) fn section(parts: &Parts<'_>, packed: &Packed, trails: &Trails) -> Markup {
+pub(crate) fn section(parts: &Parts<'_>, packed: &Packed, trails: &Trails) -> Html {
     let dropped = parts.trace.map_or(0, Trace::left_out);
     html! {
         section #panes aria-label="The run, step by step" hidden[!is_available(parts)] {
@@ -109,7 +109,7 @@ pub(crate) fn section(parts: &Parts<'_>, packed: &Packed, trails: &Trails) -> Ma
     }
 }
 
-fn filters(trails: &Trails, noun: &str) -> Markup {
+fn filters(trails: &Trails, noun: &str) -> Html {
     html! {
         form.bar {
             h3 { "Messages" }

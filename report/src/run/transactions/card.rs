@@ -2,7 +2,7 @@
 //!
 //! The reads and writes inside a transaction are called micro-operations, as in Jepsen's checker Elle.
 
-use maud::{Markup, html};
+use maud::{Html, html};
 use rashomon_core::{Anomaly, History, Kind, Op};
 use rashomon_results::describe::{self, Pair};
 use serde_json::Value;
@@ -191,7 +191,7 @@ impl<'a> Mark<'a> {
 }
 
 /// The transactions of an anomaly with the micro-operations that show it; `None` if it names none.
-pub(crate) fn marked(anomaly: &Anomaly, history: &History, impossible: &[u64]) -> Option<Markup> {
+pub(crate) fn marked(anomaly: &Anomaly, history: &History, impossible: &[u64]) -> Option<Html> {
     let marks = Mark::all(anomaly);
     let mut events: Vec<u64> = marks.iter().map(|mark| mark.event).collect();
     events.sort_unstable();

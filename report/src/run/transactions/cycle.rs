@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use maud::{Markup, html};
+use maud::{Html, html};
 use rashomon_core::Anomaly;
 use rashomon_results::describe;
 use serde_json::Value;
@@ -132,7 +132,7 @@ impl Cycle {
     }
 
     /// Lists the explanations of the edges. The arrows of the drawing link to them by `id` and their number.
-    pub(crate) fn list(&self, id: &str) -> Markup {
+    pub(crate) fn list(&self, id: &str) -> Html {
         html! {
             ol.edges {
                 @for (number, edge) in self.edges.iter().enumerate().take(LISTED) {
@@ -148,7 +148,7 @@ impl Cycle {
     }
 
     /// Explains the classes of edges in this cycle.
-    pub(crate) fn legend(&self) -> Markup {
+    pub(crate) fn legend(&self) -> Html {
         let all = [Class::Ww, Class::Wr, Class::Rw, Class::Process, Class::RealTime];
         let is_used = |class: &Class| self.edges.iter().any(|edge| edge.class == *class);
         html! {

@@ -4,7 +4,7 @@
 //! transaction, or one on each side, so that boxes never overlap. A transaction outside the cycle stands
 //! beside the ring, if its read shows the order of two writes.
 
-use maud::{Markup, html};
+use maud::{Html, html};
 use rashomon_core::{History, Value};
 use rashomon_results::describe;
 
@@ -94,7 +94,7 @@ struct ReadLine {
 }
 
 /// The drawing. The arrows link to the sentences of [`Cycle::list`], whose names start with `id`.
-pub(crate) fn ring(cycle: &Cycle, history: &History, id: &str) -> Markup {
+pub(crate) fn ring(cycle: &Cycle, history: &History, id: &str) -> Html {
     let mut boxes = boxes(cycle, history);
     let arrows = arrows(cycle, &boxes);
     let lines = read_lines(cycle, history, &mut boxes, &arrows);
@@ -308,7 +308,7 @@ fn extent(boxes: &[Panel], arrows: &[Arrow<'_>]) -> (Point, Point) {
     (Point::new(low.x - MARGIN, low.y - MARGIN), Point::new(high.x + MARGIN, high.y + MARGIN))
 }
 
-fn draw_arrow(arrow: &Arrow<'_>, cycle: &Cycle, id: &str) -> Markup {
+fn draw_arrow(arrow: &Arrow<'_>, cycle: &Cycle, id: &str) -> Html {
     let Arrow { edge, number, from, bend, to, label } = arrow;
     let reach = reach(edge);
     // The head is a path, since markers do not take the colour of their line in every browser.
@@ -329,7 +329,7 @@ fn draw_arrow(arrow: &Arrow<'_>, cycle: &Cycle, id: &str) -> Markup {
     }
 }
 
-fn draw_box(one: &Panel, cycle: &Cycle) -> Markup {
+fn draw_box(one: &Panel, cycle: &Cycle) -> Html {
     let (left, top) = (one.centre.x - one.width / 2.0, one.centre.y - one.height / 2.0);
     let body = |class: &str| {
         html! {
