@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use rashomon_core::history::Pair;
-use rashomon_core::{percentile, Cause, History, HistoryError, Kind, Map, Op, Process, Time, Value, Verdict};
+use rashomon_core::{Cause, History, HistoryError, Kind, Map, Op, Process, Time, Value, Verdict, percentile};
 use serde_json::json;
 
 use crate::archive::Archive;

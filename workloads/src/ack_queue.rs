@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use rashomon_core::generator::{Generator, GeneratorContext, Invocation, Keys, Next, WorkloadOption};
 use rashomon_core::rpc::Body;
-use rashomon_core::{Kind, NodeId, Op, Phase, Rng, Value};
+use rashomon_core::{Kind, NodeId, Op, Phase, Rng, SmallMap, Value};
 use serde_json::json;
 
 use crate::Field;
@@ -31,7 +31,7 @@ pub struct AckQueue {
     last_enqueued: i64,
     /// The `ack` that each thread must send next, for the element that it has received. The same thread sends
     /// it to the same node, because a receipt may be valid only on the connection that got it.
-    acks: BTreeMap<usize, Invocation>,
+    acks: SmallMap<usize, Invocation>,
     /// The nodes that serve `ack`.
     servers: Vec<NodeId>,
     /// The elements that still get no `ack` for their first delivery.
@@ -89,7 +89,7 @@ impl AckQueue {
         AckQueue {
             keys: Keys::of(OPTIONS),
             last_enqueued: 0,
-            acks: BTreeMap::new(),
+            acks: SmallMap::new(),
             servers: Vec::new(),
             to_drop: BTreeSet::new(),
             delivered: None,
@@ -114,7 +114,9 @@ fn final_receive(key: &String) -> Invocation {
 
 impl Generator<Invocation> for AckQueue {
     fn next(&mut self, context: &mut GeneratorContext<'_>) -> Next<Invocation> {
-        if let Some((thread, ack)) = context.free.iter().find_map(|thread| self.acks.remove_entry(thread)) {
+        if let Some((thread, ack)) =
+            context.free.iter().find_map(|thread| Some((*thread, self.acks.remove(thread)?)))
+        {
             return Next::Do(thread, ack);
         }
         let key = self.keys.draw(context.rng);

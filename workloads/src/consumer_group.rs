@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 use rand::RngExt;
 use rashomon_core::generator::{Generator, GeneratorContext, Invocation, Next};
 use rashomon_core::rpc::Body;
-use rashomon_core::{Kind, Op, Rng, Value};
+use rashomon_core::{Gather, Kind, Op, Rng, SmallMap, Value};
 use serde_json::json;
 
 use crate::Field;
@@ -28,7 +28,7 @@ use crate::workload::{Request, RequestExample, Workload, WorkloadInfo, expect_ty
 pub struct ConsumerGroup {
     kafka: Kafka,
     last_sent: i64,
-    clients: BTreeMap<usize, Client>,
+    clients: SmallMap<usize, Client>,
     /// Whether `kafka` learns of the acknowledged messages, so that the final polls wait for them.
     may_lag: bool,
 }
@@ -110,7 +110,7 @@ impl ConsumerGroup {
 
     /// Creates the workload for one run.
     pub fn new() -> ConsumerGroup {
-        ConsumerGroup { kafka: Kafka::new(), last_sent: 0, clients: BTreeMap::new(), may_lag: false }
+        ConsumerGroup { kafka: Kafka::new(), last_sent: 0, clients: SmallMap::new(), may_lag: false }
     }
 }
 
@@ -207,7 +207,7 @@ impl Workload for ConsumerGroup {
             "subscribe" => Request::new("subscribe", []),
             "commit" => {
                 let last = |(log, range): (&String, &Value)| (log.clone(), range[1].clone());
-                let offsets: Body = value["offsets"].as_object().into_iter().flatten().map(last).collect();
+                let offsets: Body = value["offsets"].as_object().into_iter().flatten().map(last).gather();
                 Request::new("commit_offsets", [("offsets", offsets.into())])
             }
             _ => self.kafka.request(invocation),

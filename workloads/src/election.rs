@@ -1,11 +1,9 @@
 //! ZooKeeper's recipe for electing a primary among its clients.
 
-use std::collections::BTreeMap;
-
 use rand::RngExt;
 use rashomon_core::generator::{Generator, GeneratorContext, Invocation, Next};
 use rashomon_core::rpc::Body;
-use rashomon_core::{Kind, Op, Rng, Value};
+use rashomon_core::{Kind, Op, Rng, SmallMap, Value};
 use serde_json::json;
 
 use crate::numbers::Numbers;
@@ -26,9 +24,9 @@ pub struct Election {
     sessions: Znodes,
     numbers: Numbers,
     /// The clients that have created a znode to stand for election, by client number.
-    candidates: BTreeMap<usize, Candidate>,
+    candidates: SmallMap<usize, Candidate>,
     /// The znode that each client has just deleted. The client writes to it once more, which must fail.
-    deleted: BTreeMap<usize, String>,
+    deleted: SmallMap<usize, String>,
     /// The client that got the latest successful reply, which is preferred for the next operation. A waiting
     /// client is not preferred. Nor is a primary that has just resigned, so that others see its end before it
     /// joins again.

@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use rand::RngExt;
 use rashomon_core::generator::{Choice, Generator, GeneratorContext, Invocation, Keys, Next, WorkloadOption};
 use rashomon_core::rpc::Body;
-use rashomon_core::{Kind, Op, Rng, Value};
+use rashomon_core::{Kind, Op, Rng, SmallMap, Value};
 use serde_json::json;
 
 use crate::Field;
@@ -25,7 +25,7 @@ use crate::workload::{Request, RequestExample, ValuesPerReply, Workload, Workloa
 pub struct Kafka {
     keys: Keys,
     last_sent: i64,
-    consumers: BTreeMap<usize, Consumer>,
+    consumers: SmallMap<usize, Consumer>,
     /// The highest acknowledged offset of each log.
     sent: Offsets,
     commits: Commits,
@@ -39,7 +39,7 @@ struct Commits {
     /// For each log the event up to which a commit may have taken effect.
     until: BTreeMap<String, u64>,
     /// The event with which the latest commit of each thread began.
-    began: BTreeMap<usize, u64>,
+    began: SmallMap<usize, u64>,
 }
 
 impl Commits {
@@ -128,7 +128,7 @@ impl Kafka {
         Kafka {
             keys: Keys::of(OPTIONS),
             last_sent: 0,
-            consumers: BTreeMap::new(),
+            consumers: SmallMap::new(),
             sent: Offsets::new(),
             commits: Commits::default(),
         }

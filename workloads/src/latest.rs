@@ -2,13 +2,13 @@
 
 use std::collections::BTreeMap;
 
-use rashomon_core::{Kind, Op, Time, Value};
+use rashomon_core::{Kind, Op, SmallMap, Time, Value};
 
 /// For each key, the writes that no later write has certainly replaced.
 #[derive(Debug, Default)]
 pub(crate) struct LatestWrites {
     /// When the open operation of each thread began.
-    invoked: BTreeMap<usize, Time>,
+    invoked: SmallMap<usize, Time>,
     /// Each value, with the time of its acknowledgement. A write without one may take effect at any time.
     by_key: BTreeMap<String, Vec<(Value, Option<Time>)>>,
 }

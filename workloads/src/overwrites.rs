@@ -8,12 +8,12 @@
 //! Only keys change: a write of a key that waits for its read goes to a new key. So the mix of reads and
 //! writes stays the same, and writes continue even if no read succeeds.
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::VecDeque;
 use std::ops::Range;
 
 use rand::RngExt;
 use rashomon_core::generator::Keys;
-use rashomon_core::{Kind, Rng};
+use rashomon_core::{Kind, Rng, SmallMap};
 
 /// Number of recently written keys that are read after a crash.
 const RECENT: usize = 32;
@@ -59,7 +59,7 @@ impl Access {
 #[derive(Debug, Default)]
 pub(crate) struct OverwriteGuard {
     /// The open operation of each thread. Reads from before the last crash are left out.
-    open: BTreeMap<usize, Access>,
+    open: SmallMap<usize, Access>,
     /// The keys of the last acknowledged writes, the latest first.
     recent: VecDeque<u64>,
     /// The keys of the last writes with an unknown outcome. They have their own list because an outage causes

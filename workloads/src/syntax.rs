@@ -8,7 +8,7 @@ use std::collections::BTreeSet;
 
 use rashomon_core::generator::{Invocation, MixOption};
 use rashomon_core::rpc::{Body, RequestExample};
-use rashomon_core::{Value, unknown};
+use rashomon_core::{OrderBy, Value, unknown};
 
 use crate::{Workload, WorkloadInfo};
 
@@ -134,7 +134,7 @@ impl Syntax {
         let body: Body = serde_json::from_str(example.request).ok()?;
         let kind = body.get("type")?;
         let mut fields: Vec<_> = body.iter().filter(|(name, _)| *name != "type").collect();
-        fields.sort_by_key(|(name, _)| example.request.find(&format!("\"{name}\":")));
+        fields.order_by_key(|(name, _)| example.request.find(&format!("\"{name}\":")));
         let with_name = |name: &str| {
             let declared = |wanted: &str| info.fields.iter().find(|field| field.name == wanted).copied();
             let fields = fields.iter().map(|(field, value)| {
@@ -171,7 +171,7 @@ impl Syntax {
     fn typed(&self) -> Vec<(usize, &Argument)> {
         let mut typed: Vec<_> = self.arguments.iter().enumerate().collect();
         typed.retain(|(_, argument)| argument.field.source != Source::Client);
-        typed.sort_by_key(|(_, argument)| match argument.field.source {
+        typed.order_by_key(|(_, argument)| match argument.field.source {
             _ if argument.example.is_array() => 1,
             Source::Required => 0,
             Source::Unique => 2,

@@ -1,11 +1,11 @@
 //! Stores like etcd, where every write has a revision: write keys, and watch all changes from a revision on.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 
 use rand::RngExt;
 use rashomon_core::generator::{Generator, GeneratorContext, Invocation, Next};
 use rashomon_core::rpc::Body;
-use rashomon_core::{Kind, Op, Rng, Value};
+use rashomon_core::{Kind, Op, Rng, SmallMap, Value};
 use serde_json::json;
 
 use crate::Field;
@@ -23,7 +23,7 @@ use crate::workload::{Request, RequestExample, Workload, WorkloadInfo, expect_ty
 pub struct Watch {
     numbers: Numbers,
     /// The revision from which each client watches next.
-    next: BTreeMap<usize, u64>,
+    next: SmallMap<usize, u64>,
     /// The revisions of deletes that watches have shown.
     deletes: BTreeSet<u64>,
     /// Events before this revision may be gone.

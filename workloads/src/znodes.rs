@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use rand::RngExt;
 use rashomon_core::generator::{Generator, GeneratorContext, Invocation, Next};
 use rashomon_core::rpc::{Body, ErrorCode};
-use rashomon_core::{Kind, Op, Rng, Value};
+use rashomon_core::{Kind, Op, Rng, SmallMap, Value};
 use serde_json::json;
 
 use crate::Field;
@@ -20,7 +20,7 @@ use crate::workload::{Request, RequestExample, Workload, WorkloadInfo, expect_ty
 #[derive(Debug, Default)]
 pub struct Znodes {
     numbers: Numbers,
-    clients: BTreeMap<usize, Client>,
+    clients: SmallMap<usize, Client>,
     /// For replaying the operations of another run: maps each session id of that run to the thread that had
     /// it.
     repeated: BTreeMap<u64, usize>,

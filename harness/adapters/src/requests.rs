@@ -1,7 +1,8 @@
 //! The types of requests that workloads send, with their fields.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 
+use rashomon_core::SmallMap;
 use rashomon_core::rpc::{Body, RequestExample};
 use rashomon_user_text::Template;
 use rashomon_user_text::fields::{Field, Keys, ProgramError};
@@ -91,11 +92,11 @@ impl RequestType {
 
 /// The types of all requests. Several workloads may have requests of the same type with different fields.
 #[derive(Debug)]
-pub(crate) struct RequestTypes(BTreeMap<String, RequestType>);
+pub(crate) struct RequestTypes(SmallMap<String, RequestType>);
 
 impl RequestTypes {
     pub(crate) fn of<'a>(examples: impl IntoIterator<Item = &'a RequestExample<'a>>) -> RequestTypes {
-        let mut all: BTreeMap<String, RequestType> = BTreeMap::new();
+        let mut all: SmallMap<String, RequestType> = SmallMap::new();
         for (kind, example) in examples.into_iter().map(RequestType::of) {
             let known = all.entry(kind).or_default();
             known.reply = example.reply;
@@ -128,7 +129,7 @@ impl RequestTypes {
 }
 
 /// Looks up the system file's definition of the request type `kind`.
-pub(crate) fn defined<'a, R>(requests: &'a BTreeMap<String, R>, kind: &str) -> Result<&'a R, AdapterError> {
+pub(crate) fn defined<'a, R>(requests: &'a SmallMap<String, R>, kind: &str) -> Result<&'a R, AdapterError> {
     requests
         .get(kind)
         .ok_or_else(|| format!("it needs `{kind}`, which the client does not define"))

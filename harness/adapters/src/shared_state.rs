@@ -1,6 +1,6 @@
 //! State that the clients of all nodes share during a run.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::net::{Ipv4Addr, SocketAddrV4};
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -8,6 +8,7 @@ use std::time::{Duration, Instant};
 
 use rashomon_core::client::Attempt;
 use rashomon_core::rpc::{ErrorCode, RpcError};
+use rashomon_core::{SmallMap, SmallSet};
 
 use crate::http::{UsualPages, Versions};
 use crate::requests::RequestType;
@@ -24,12 +25,12 @@ pub struct SharedState {
     /// older data when it moves to another node.
     last_seen: Arc<Mutex<BTreeMap<u64, i64>>>,
     /// Whether the program accepts each type of request.
-    requests: Arc<Mutex<BTreeMap<String, Acceptance>>>,
+    requests: Arc<Mutex<SmallMap<String, Acceptance>>>,
     /// The sessions of ZooKeeper's clients, which move between nodes.
     pub(crate) sessions: Arc<Sessions>,
     hosts: Arc<Mutex<Hosts>>,
     pages: Arc<Mutex<UsualPages>>,
-    seen: Arc<Mutex<BTreeSet<Seen>>>,
+    seen: Arc<Mutex<SmallSet<Seen>>>,
     versions: Arc<Mutex<Versions>>,
     /// Whether the warm-up has ended. Faults may follow, so later replies no longer define what is usual.
     is_warmed_up: Arc<AtomicBool>,
@@ -60,9 +61,9 @@ struct Hosts {
 enum Acceptance {
     Accepted {
         /// The nodes that have accepted it.
-        nodes: BTreeSet<SocketAddrV4>,
+        nodes: SmallSet<SocketAddrV4>,
         /// For each other node, the number of its redirects, and the last of them.
-        redirects: BTreeMap<SocketAddrV4, (u32, String)>,
+        redirects: SmallMap<SocketAddrV4, (u32, String)>,
     },
     Rejected {
         count: u32,
@@ -149,7 +150,7 @@ impl SharedState {
         } else {
             all.insert(
                 kind.to_owned(),
-                Acceptance::Accepted { nodes: [node].into(), redirects: BTreeMap::new() },
+                Acceptance::Accepted { nodes: [node].into(), redirects: SmallMap::new() },
             );
         }
     }

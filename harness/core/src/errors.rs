@@ -1,10 +1,10 @@
 //! The most frequent errors of a history.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 
 use serde::{Deserialize, Serialize};
 
-use crate::{Kind, NodeId, Op, Process};
+use crate::{Kind, NodeId, Op, OrderBy, Process, SmallMap};
 
 /// Maximum number of distinct errors, and of node and operation names per error.
 const MAX_COUNTED: usize = 1_000;
@@ -29,7 +29,7 @@ pub struct ErrorCount {
 
 /// Counts the errors of client operations, in bounded memory.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
-pub struct ErrorTally(BTreeMap<String, ErrorCount>);
+pub struct ErrorTally(SmallMap<String, ErrorCount>);
 
 impl ErrorTally {
     /// Counts the error of an event, if it has one.
@@ -70,7 +70,7 @@ impl ErrorTally {
     /// The five most frequent errors, in descending order.
     pub fn commonest(self) -> Vec<ErrorCount> {
         let mut errors: Vec<ErrorCount> = self.0.into_values().collect();
-        errors.sort_by_key(|error| std::cmp::Reverse(error.count));
+        errors.order_by_key(|error| std::cmp::Reverse(error.count));
         errors.truncate(MAX_LISTED);
         errors
     }

@@ -12,8 +12,8 @@ use std::time::Duration;
 
 use crate::switch::LinkRule;
 use crate::{
-    Counter, Disruption, Downtime, DurationRange, FaultId, FaultKind, Impact, Link, NodeId, Skew, World,
-    WorldError,
+    Counter, Disruption, Downtime, DurationRange, FaultId, FaultKind, Impact, Link, NodeId, Skew, SmallMap,
+    World, WorldError,
 };
 
 /// The actions with which a world applies faults to its nodes and links.
@@ -121,7 +121,7 @@ pub struct Killed {
 /// The active faults of a run, and the impacts of the healed faults.
 #[derive(Debug, Default)]
 pub struct FaultRecord {
-    active: BTreeMap<FaultId, ActiveFault>,
+    active: SmallMap<FaultId, ActiveFault>,
     healed: BTreeMap<FaultId, Impact>,
 }
 

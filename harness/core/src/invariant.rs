@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::fmt;
 
-use crate::{AnyProbe, NodeId, Probe, Time};
+use crate::{AnyProbe, Gather, NodeId, Probe, Time};
 
 /// A violation of an invariant.
 #[derive(Clone, Debug, PartialEq)]
@@ -118,7 +118,7 @@ impl<P: Probe> Invariant<P> {
             Check::OnceRecovered(check) => {
                 Check::OnceRecovered(Box::new(move |status: &BTreeMap<NodeId, &AnyProbe>| {
                     let status = status.iter().filter_map(|(node, probe)| Some((*node, probe.get()?)));
-                    check(&status.collect())
+                    check(&status.gather())
                 }))
             }
         };

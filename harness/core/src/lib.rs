@@ -17,6 +17,7 @@ mod time;
 mod stalls;
 mod share;
 mod percentile;
+mod small;
 
 mod clock;
 mod op;
@@ -120,6 +121,7 @@ pub use protocol::{Context, Effect, Node, Protocol, Ticket};
 pub use role::{Role, RoleInfo, Roles, Serves, Wipes};
 pub use scenario::{CustomScenario, Recovery, Scenario, ScenarioStep};
 pub use seed::{Rng, Seed};
+pub use small::{Gather, OrderBy, SmallMap, SmallSet};
 pub use stalls::{ActiveClock, Deadline, Stall, StallSource, Stalls};
 pub use state_view::{Lane, LaneState, Lanes, RecordedView, StateView};
 pub use suggestion::{closest_name, unknown, unknown_of};

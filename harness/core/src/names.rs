@@ -1,18 +1,17 @@
 //! The names by which people know the nodes of a system with several roles.
 
 use std::cell::RefCell;
-use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 
-use crate::{NodeId, ParseError, Roles, unknown};
+use crate::{NodeId, ParseError, Roles, SmallMap, unknown};
 
 /// The name of each node: that of its role, or `worker-2` in a role of several nodes.
 ///
 /// It is empty if nodes are known by their ids. Histories, schedules and folders always have the ids.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(transparent)]
-pub struct NodeNames(BTreeMap<NodeId, String>);
+pub struct NodeNames(SmallMap<NodeId, String>);
 
 type Parser = Box<dyn Fn(&str) -> Result<NodeId, ParseError>>;
 
@@ -25,7 +24,7 @@ thread_local! {
 impl NodeNames {
     /// The names in a cluster. There are none if it has one role, or if a name would be ambiguous.
     pub fn new(roles: &Roles) -> NodeNames {
-        let mut names = BTreeMap::new();
+        let mut names = SmallMap::new();
         for (role, nodes) in roles.iter() {
             for (node, number) in nodes.iter().zip(1..) {
                 let name =

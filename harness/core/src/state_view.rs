@@ -8,14 +8,14 @@
 //!
 //! In a measured run, a view can also take samples of [figures](crate::figure).
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::fmt;
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
 use crate::figure::{Figure, Figures};
-use crate::{AnyProbe, NodeId, Probe, Time};
+use crate::{AnyProbe, NodeId, Probe, SmallMap, SmallSet, Time};
 
 /// Maximum number of lanes in a view. Beyond it, a new lane replaces the least recently changed lane.
 const MAX_LANES: usize = 400;
@@ -58,7 +58,7 @@ impl LaneState {
         text: impl Into<String>,
         owners: impl IntoIterator<Item = impl IntoIterator<Item = NodeId>>,
     ) -> LaneState {
-        let owner = |owners: BTreeSet<NodeId>| {
+        let owner = |owners: SmallSet<NodeId>| {
             let names: Vec<String> = owners.iter().map(NodeId::to_string).collect();
             if names.is_empty() { "-".to_owned() } else { names.join("+") }
         };
@@ -172,7 +172,7 @@ pub struct Lanes {
     left_out: u64,
     /// The samples so far, if the run is measured.
     figures: Option<Figures>,
-    down: BTreeMap<NodeId, Time>,
+    down: SmallMap<NodeId, Time>,
     wiped: Vec<NodeId>,
     /// The start of each open span, by the name of its figure and its subject.
     spans: BTreeMap<(String, String), (Figure, Time)>,
@@ -186,7 +186,7 @@ impl Lanes {
 
     /// The nodes that a fault has killed and keeps down, each with the time of its end. A node cannot report
     /// that in a probe. Empty unless the run is measured.
-    pub fn down(&self) -> &BTreeMap<NodeId, Time> {
+    pub fn down(&self) -> &SmallMap<NodeId, Time> {
         &self.down
     }
 

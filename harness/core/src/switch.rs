@@ -11,7 +11,6 @@
 //! A partition does not affect clients. They still reach a partitioned leader, which reveals stale reads.
 //! Only faults that name the clients change their messages.
 
-use std::collections::BTreeMap;
 use std::time::Duration;
 
 use arrayvec::ArrayVec;
@@ -20,7 +19,7 @@ use rustc_hash::FxHashMap;
 use serde::{Deserialize, Serialize};
 
 use crate::fault::is_default;
-use crate::{FaultId, Link, Seed, Time};
+use crate::{FaultId, Link, Seed, SmallMap, Time};
 
 /// The faults to apply to the messages of a link. The default changes nothing.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -165,11 +164,11 @@ pub struct LinkCounts {
 #[derive(Debug)]
 pub struct Switch {
     seed: Seed,
-    rules: BTreeMap<FaultId, FxHashMap<Link, LinkRule>>,
+    rules: SmallMap<FaultId, FxHashMap<Link, LinkRule>>,
     /// How many messages each rule changed.
-    affected: BTreeMap<FaultId, u64>,
+    affected: SmallMap<FaultId, u64>,
     /// When the queue of each bandwidth-limited link becomes empty.
-    idle_at: BTreeMap<(FaultId, Link), Time>,
+    idle_at: SmallMap<(FaultId, Link), Time>,
     counts: FxHashMap<Link, LinkCounts>,
 }
 
@@ -178,9 +177,9 @@ impl Switch {
     pub fn new(seed: Seed) -> Switch {
         Switch {
             seed,
-            rules: BTreeMap::new(),
-            affected: BTreeMap::new(),
-            idle_at: BTreeMap::new(),
+            rules: SmallMap::new(),
+            affected: SmallMap::new(),
+            idle_at: SmallMap::new(),
             counts: FxHashMap::default(),
         }
     }
@@ -204,7 +203,7 @@ impl Switch {
     }
 
     /// The messages so far, for each link.
-    pub fn counts(&self) -> BTreeMap<Link, LinkCounts> {
+    pub fn counts(&self) -> SmallMap<Link, LinkCounts> {
         self.counts.iter().map(|(link, counts)| (*link, *counts)).collect()
     }
 

@@ -1,12 +1,11 @@
 //! Checks whether the nodes of a program are ready, are healthy, and lead.
 
 use std::cell::OnceCell;
-use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
 use rashomon_backends::{Backends, Node};
-use rashomon_core::{NodeId, Reason};
+use rashomon_core::{NodeId, Reason, SmallMap};
 use rashomon_process::clock::Clock;
 use rashomon_process::control::Report;
 use rashomon_process::job::{Job, pause};
@@ -37,14 +36,14 @@ pub(crate) struct Checks {
     clock: Clock,
     notices: Notices,
     /// Each job checks whether its node is ready, and then whether it leads.
-    polls: BTreeMap<NodeId, Job>,
+    polls: SmallMap<NodeId, Job>,
     /// Each job runs the latest health check of its node, and then waits until the next is due.
-    health: BTreeMap<NodeId, Job<()>>,
+    health: SmallMap<NodeId, Job<()>>,
 }
 
 impl Checks {
     pub(crate) fn new(clock: Clock, notices: &Notices) -> Checks {
-        Checks { clock, notices: notices.clone(), polls: BTreeMap::new(), health: BTreeMap::new() }
+        Checks { clock, notices: notices.clone(), polls: SmallMap::new(), health: SmallMap::new() }
     }
 
     /// Polls a node for readiness, unless its supervisor does so. Then keeps polling whether the node leads.

@@ -3,11 +3,13 @@
 //! The agenda chooses the trials. The executor measures how long the system takes to fail over and to start,
 //! and derives the lengths of its waits from these times.
 
-use std::collections::{BTreeSet, VecDeque};
+use std::collections::VecDeque;
 use std::time::Duration;
 
 use rand::seq::IndexedRandom;
-use rashomon_core::{Cluster, Downtime, Fault, FaultId, FaultKind, NodeId, Point, Rng, Shape, Target, Time};
+use rashomon_core::{
+    Cluster, Downtime, Fault, FaultId, FaultKind, NodeId, Point, Rng, Shape, SmallSet, Target, Time,
+};
 use rashomon_plan::{Learned, Random, Reaction};
 
 use super::crashes::{CrashSearch, Moment};
@@ -337,7 +339,7 @@ impl Executor {
     }
 
     /// The nodes that the active faults stop or isolate. A custom fault may leave its node running.
-    fn unavailable(&self) -> BTreeSet<NodeId> {
+    fn unavailable(&self) -> SmallSet<NodeId> {
         let builtin = self.active.iter().filter(|active| !active.kind.is_custom());
         builtin.flat_map(|active| active.hit.iter().copied()).collect()
     }
@@ -418,7 +420,7 @@ impl Executor {
     /// Waits until writes succeed again despite the active faults. Like the other `await_` methods, this does
     /// not block: it returns the deadline of the wait, or `now` if the wait is over.
     fn await_reaction(&mut self, now: Time, may_repeat: bool, cluster: &Cluster<'_>) -> Time {
-        let hit: BTreeSet<NodeId> =
+        let hit: SmallSet<NodeId> =
             self.active.iter().flat_map(|active| active.hit.iter().copied()).collect();
         let Some(kind) = self.active.last().map(|active| active.kind) else { return now };
         if kind.spec().downtime == Downtime::Restart

@@ -5,10 +5,10 @@
 //! takes over the keys of a failed owner. If any node accepts any write, the reaction is that a blocked key
 //! is written again.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::time::Duration;
 
-use rashomon_core::{NodeId, Time};
+use rashomon_core::{NodeId, SmallSet, Time};
 
 /// Maximum number of keys that are tracked.
 const MAX_KEYS: usize = 1024;
@@ -59,7 +59,7 @@ pub(super) struct FailoverDetector {
     /// How often consecutive writes were acknowledged by different nodes without a fault as the cause.
     switches: u64,
     /// The nodes that a fault of this trial has hit, and whose keys were not taken over.
-    suspects: BTreeSet<NodeId>,
+    suspects: SmallSet<NodeId>,
     period: Period,
 }
 
@@ -67,7 +67,7 @@ pub(super) struct FailoverDetector {
 #[derive(Debug, Default)]
 struct Period {
     start: Time,
-    hit: BTreeSet<NodeId>,
+    hit: SmallSet<NodeId>,
     /// The owners at the start, and their successors.
     owners: Vec<NodeId>,
     /// For each key, when its first and its last write since its last success were invoked.
@@ -95,7 +95,7 @@ impl FailoverDetector {
         if !self.has_owners() {
             return Vec::new();
         }
-        let mut owners: BTreeSet<NodeId> = self.last.into_iter().collect();
+        let mut owners: SmallSet<NodeId> = self.last.into_iter().collect();
         if self.has_many_writers() {
             owners.extend(self.writers.values().map(|(node, _)| *node));
         }
@@ -107,7 +107,7 @@ impl FailoverDetector {
     }
 
     /// Records which nodes are unavailable from `start` on.
-    pub(super) fn set_hit(&mut self, start: Time, hit: BTreeSet<NodeId>) {
+    pub(super) fn set_hit(&mut self, start: Time, hit: SmallSet<NodeId>) {
         self.suspects.extend(hit.difference(&self.period.hit));
         self.period = Period { start, hit, owners: self.owners(), ..Period::default() };
     }
@@ -214,6 +214,8 @@ fn forget_oldest<T>(keys: &mut BTreeMap<String, (T, Time)>) {
 
 #[cfg(test)]
 mod tests {
+    use std::collections::BTreeSet;
+
     use super::*;
     use crate::tests::fixtures::millis;
 
@@ -354,7 +356,7 @@ mod tests {
     #[test]
     fn a_fault_of_an_earlier_trial_causes_no_failover() {
         let mut failover = Clients::with_fault_at_n1([1; 3]).failover;
-        failover.set_hit(millis(900), BTreeSet::new());
+        failover.set_hit(millis(900), SmallSet::new());
         failover.begin_trial();
         assert!(!failover.succeed(1000, "a", 3));
     }

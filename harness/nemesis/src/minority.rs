@@ -4,9 +4,7 @@
 //! a restarted node needs time to become ready. So the interpreter also skips each fault that would exceed
 //! the limit.
 
-use std::collections::BTreeSet;
-
-use rashomon_core::{Cluster, Disruption, NodeId};
+use rashomon_core::{Cluster, Disruption, NodeId, SmallSet};
 
 use super::outage::{hit, leaving};
 
@@ -19,7 +17,7 @@ pub fn leaves_majority<'a>(
     cluster: &Cluster<'_>,
 ) -> bool {
     let targets = cluster.roles.fault_targets();
-    let mut down: BTreeSet<NodeId> = targets.iter().copied().filter(|node| !ready.contains(node)).collect();
+    let mut down: SmallSet<NodeId> = targets.iter().copied().filter(|node| !ready.contains(node)).collect();
     down.extend(active.into_iter().flat_map(|fault| taken_away(fault, cluster)));
     if new.kind().is_rolling() {
         return down.is_empty();

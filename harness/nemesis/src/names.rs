@@ -1,13 +1,11 @@
 //! Maps the node names in a script to nodes. With `leader-as`, a step gives a fixed name to the current
 //! leader, so the script works whichever node was elected.
 
-use std::collections::BTreeMap;
-
-use rashomon_core::{Cluster, Fault, NodeId};
+use rashomon_core::{Cluster, Fault, NodeId, SmallMap};
 
 /// The node that each name means. No two names mean the same node.
 #[derive(Debug, Default)]
-pub(super) struct Names(BTreeMap<NodeId, NodeId>);
+pub(super) struct Names(SmallMap<NodeId, NodeId>);
 
 impl Names {
     /// Whether no name has ever been swapped.

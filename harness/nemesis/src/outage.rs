@@ -1,8 +1,6 @@
 //! Which nodes a fault makes unavailable, and whether the others can continue without them.
 
-use std::collections::BTreeSet;
-
-use rashomon_core::{Cluster, Disruption, NodeId, Serves};
+use rashomon_core::{Cluster, Disruption, NodeId, Serves, SmallSet};
 
 /// The nodes that a disruption stops or isolates. For a partition, the nodes that cannot reach a majority
 /// of the cluster, or of their group.
@@ -25,7 +23,7 @@ pub fn hit(disruption: &Disruption, cluster: &Cluster<'_>) -> Vec<NodeId> {
         own.retain(|node| nodes.contains(node) && side(*node).count() * 2 <= nodes.len());
         if own.len() == nodes.len() { side(leader.unwrap_or(own[0])).collect() } else { own }
     };
-    let mut all: BTreeSet<NodeId> = without_majority(cluster.leader, cluster.nodes).into_iter().collect();
+    let mut all: SmallSet<NodeId> = without_majority(cluster.leader, cluster.nodes).into_iter().collect();
     all.extend(cluster.groups().flat_map(|(leader, group)| without_majority(Some(leader), group)));
     all.into_iter().collect()
 }
@@ -49,7 +47,7 @@ pub(super) fn first_node_of_action(disruption: &Disruption, cluster: &Cluster<'_
 ///
 /// They cannot if the fault hits a majority, all nodes that serve clients, or the only node of a role without
 /// clients. A trial then does not wait for a failover.
-pub(super) fn can_fail_over(hit: &BTreeSet<NodeId>, has_hit_leader: bool, cluster: &Cluster<'_>) -> bool {
+pub(super) fn can_fail_over(hit: &SmallSet<NodeId>, has_hit_leader: bool, cluster: &Cluster<'_>) -> bool {
     let is_gone = |nodes: &[NodeId]| nodes.iter().all(|node| hit.contains(node));
     let has_server =
         cluster.roles.iter().any(|(role, nodes)| role.serves != Serves::Nothing && !is_gone(nodes));

@@ -1,13 +1,12 @@
 //! Random faults on a timer. Every kind of fault is injected equally often.
 
-use std::collections::BTreeMap;
 use std::time::Duration;
 
 use rand::RngExt;
 use rand::seq::{IndexedRandom, IteratorRandom};
 use rashomon_core::{
-    AnyProbe, Cluster, Disruption, Downtime, Fault, FaultId, FaultKind, NodeId, Rng, Skew, SyncBegins,
-    Target, Time,
+    AnyProbe, Cluster, Disruption, Downtime, Fault, FaultId, FaultKind, NodeId, Rng, Skew, SmallMap,
+    SyncBegins, Target, Time,
 };
 use rashomon_plan::{LEAST_LATE, Random, SLOW_BEFORE_POWER_OFF, Timed, Timetable};
 
@@ -47,16 +46,16 @@ pub(super) struct RandomFaults {
     choices: Choices,
     next_start: Option<Time>,
     next_id: u32,
-    heals: BTreeMap<FaultId, Time>,
+    heals: SmallMap<FaultId, Time>,
     /// Pending faults: power failures, which slow the disks first, and faults that wait for a probe.
-    planned: BTreeMap<FaultId, Planned>,
+    planned: SmallMap<FaultId, Planned>,
     max_active: usize,
     triggered: bool,
     no_slow_disk: bool,
     /// One sample of each probe name emitted so far, with its count.
     probes: Vec<(AnyProbe, u32)>,
     /// How often each kind of record was synced so far.
-    records: BTreeMap<SyncKind, u32>,
+    records: SmallMap<SyncKind, u32>,
 }
 
 /// Identifies a kind of sync: the bit of the record type in `SyncBegins::records`, and whether the node had
@@ -114,13 +113,13 @@ impl RandomFaults {
             is_suspended: false,
             next_start: (!plan.kinds.is_empty()).then_some(Time::ZERO + timetable.quiet_start),
             next_id: 0,
-            heals: BTreeMap::new(),
-            planned: BTreeMap::new(),
+            heals: SmallMap::new(),
+            planned: SmallMap::new(),
             max_active: timed.at_once.unwrap_or(MAX_ACTIVE).into(),
             triggered: timed.triggered,
             no_slow_disk: plan.no_slow_disk,
             probes: Vec::new(),
-            records: BTreeMap::new(),
+            records: SmallMap::new(),
             choices: Choices::new(plan),
         }
     }
@@ -426,7 +425,7 @@ fn at_source(fault: Fault) -> Fault {
 }
 
 /// Removes the first entry that is due.
-fn take_due<T>(map: &mut BTreeMap<FaultId, T>, due: impl Fn(&T) -> bool) -> Option<(FaultId, T)> {
+fn take_due<T>(map: &mut SmallMap<FaultId, T>, due: impl Fn(&T) -> bool) -> Option<(FaultId, T)> {
     let id = map.iter().find(|(_, value)| due(value)).map(|(id, _)| *id)?;
     map.remove(&id).map(|value| (id, value))
 }

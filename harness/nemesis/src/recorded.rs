@@ -7,10 +7,10 @@
 //! Another node may lead than in the recorded run. Before each fault, the current leader therefore gets the
 //! name that the leader had then. So a fault hits the leader, a follower or the side with the leader again.
 
-use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
 
-use rashomon_core::{Breakpoint, Cluster, Disruption, FaultId, NodeId, Rng, Time};
+use rashomon_core::{Breakpoint, Cluster, Disruption, FaultId, NodeId, Rng, SmallMap, SmallSet, Time};
 use rashomon_plan::{PlannedTime, RecordedFault, is_first_start};
 
 use super::names::Names;
@@ -36,8 +36,8 @@ pub(super) struct RecordedFaults {
     names: Names,
     /// The nodes whose data the recording destroys. They keep their names, since the system may not survive
     /// the loss of other or further copies.
-    damaged: BTreeSet<NodeId>,
-    active: BTreeMap<FaultId, Disruption>,
+    damaged: SmallSet<NodeId>,
+    active: SmallMap<FaultId, Disruption>,
     planned: Vec<(FaultId, PlannedTime)>,
     deviations: Vec<String>,
 }

@@ -1,7 +1,6 @@
 //! `--only`: runs some trials of a plan, by their names.
 
-use std::collections::BTreeSet;
-
+use rashomon_core::SmallSet;
 use rashomon_plan::{AdaptiveOptions, Nemesis, Pacing, Plan, PlanError, Random};
 
 use crate::trials::selectable_trials;
@@ -26,7 +25,7 @@ pub fn select_trials(plan: Plan, patterns: &[String]) -> Result<Plan, PlanError>
     };
     let trials = selectable_trials(&random, &roles);
     let names: Vec<&str> = trials.keys().map(String::as_str).collect();
-    let mut selected = BTreeSet::new();
+    let mut selected = SmallSet::new();
     for pattern in patterns {
         let found = matching(&names, pattern);
         if found.is_empty() {

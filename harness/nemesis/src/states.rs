@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 
-use rashomon_core::{FaultKind, Point};
+use rashomon_core::{FaultKind, Point, SmallMap};
 
 /// A state that a trial causes, to inject a fault inside it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -70,7 +70,7 @@ impl RarePoints {
     }
 
     fn finds_unique_operation(&self, sums: &BTreeMap<Point, u64>) -> bool {
-        let mut times = BTreeMap::<_, u64>::new();
+        let mut times = SmallMap::<_, u64>::new();
         for (point, sum) in sums {
             let before = self.counts.get(point).unwrap_or(&0);
             *times.entry(point.file().map(|point| &point.operation)).or_default() +=

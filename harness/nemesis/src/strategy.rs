@@ -5,7 +5,7 @@ use std::fmt::Debug;
 use std::time::Duration;
 
 use rashomon_core::{
-    AnyProbe, Breakpoint, Cluster, FaultId, FaultKind, NodeId, Point, Rng, SyncBegins, Time,
+    AnyProbe, Breakpoint, Cluster, FaultId, FaultKind, NodeId, Point, Rng, SmallSet, SyncBegins, Time,
 };
 use rashomon_plan::{Learned, PlannedTime, ProbeMatch};
 
@@ -27,7 +27,7 @@ pub enum Observation<'a> {
     /// The dependencies between roles, as pairs of caller and callee.
     Calls(&'a BTreeSet<(String, String)>),
     /// The nodes that have exchanged no message with another node so far.
-    Silent(&'a BTreeSet<NodeId>),
+    Silent(&'a SmallSet<NodeId>),
     /// The roles whose absence nothing in the test has noticed, and that need no further trials.
     Unobserved(&'a BTreeSet<String>),
     /// A client has sent a write.

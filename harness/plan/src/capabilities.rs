@@ -1,9 +1,10 @@
 //! Which kinds of fault a world can inject.
 
 use std::borrow::Cow;
-use std::collections::BTreeMap;
 
-use rashomon_core::{DiskKind, Disruption, FabricKind, Fault, FaultKind, Link, Need, NodeId, Target};
+use rashomon_core::{
+    DiskKind, Disruption, FabricKind, Fault, FaultKind, Link, Need, NodeId, SmallMap, Target,
+};
 
 use crate::{Machine, System};
 
@@ -42,7 +43,7 @@ pub(crate) struct Capabilities {
     /// Disks can stop a node at a file operation.
     pub crash_points: Result<(), Unsupported>,
     /// The built-in faults that nodes cannot get, if the harness does not supervise their processes.
-    pub refusals: Option<BTreeMap<FaultKind, String>>,
+    pub refusals: Option<SmallMap<FaultKind, String>>,
     pub environment: Environment,
     pub machine: Machine,
     /// See [`Measure::experiment`](crate::Measure::experiment).

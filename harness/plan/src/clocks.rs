@@ -66,7 +66,9 @@ impl Plan {
         match &self.nemesis {
             Nemesis::Random(random) if random.adaptive().is_some() => true,
             Nemesis::Random(_) if self.clocks.is_interval_set => self.clocks.stretch,
-            Nemesis::Script(_) | Nemesis::Recorded(_) if !self.clocks.are_faults_built_in => self.clocks.stretch,
+            Nemesis::Script(_) | Nemesis::Recorded(_) if !self.clocks.are_faults_built_in => {
+                self.clocks.stretch
+            }
             // The times that Rashomon chooses let the faults fit into the time limit, so they need the same
             // clock.
             Nemesis::Random(_) | Nemesis::Script(_) | Nemesis::Recorded(_) => self.stretches_time_limit(),

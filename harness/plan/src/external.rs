@@ -2,14 +2,13 @@
 //!
 //! These types keep both independent of system files, whose parser needs Linux and all client protocols.
 
-use std::collections::BTreeMap;
 use std::fmt::Debug;
 use std::sync::Arc;
 use std::time::Duration;
 
 use rashomon_core::recovery::Share;
 use rashomon_core::rpc::Body;
-use rashomon_core::{FaultKind, TestCommand};
+use rashomon_core::{FaultKind, SmallMap, TestCommand};
 use rashomon_results::{Note, UsedImage};
 use rashomon_workloads::Syntax;
 
@@ -51,7 +50,7 @@ pub struct ProgramInfo {
     /// Whether some nodes are pods.
     pub has_pods: bool,
     /// The built-in faults that cannot be injected, with the reasons. `None` unless the nodes have agents.
-    pub refusals: Option<BTreeMap<FaultKind, String>>,
+    pub refusals: Option<SmallMap<FaultKind, String>>,
     /// Whether all runs use the same cluster.
     pub is_exclusive: bool,
     /// The settings that a search varies, each with the values from which a seed chooses.
@@ -66,7 +65,7 @@ pub struct ProgramInfo {
     pub has_jobs: bool,
     /// The services that may do queued work, each with whether it has a readiness check. A worker gets no
     /// requests from clients, and no other role waits for it.
-    pub workers: BTreeMap<String, bool>,
+    pub workers: SmallMap<String, bool>,
     /// The start order, as pairs of a role and a role that must start before it.
     pub dependencies: Vec<(String, String)>,
     /// How long the slowest node may take until it is ready.
@@ -76,7 +75,7 @@ pub struct ProgramInfo {
     /// Whether a crash in the first start must spare some nodes.
     pub spares_first_starts: bool,
     /// The fields of each event that is known before the run.
-    pub events: BTreeMap<String, Vec<String>>,
+    pub events: SmallMap<String, Vec<String>>,
     /// The findings that the user has accepted.
     pub known: Vec<KnownEntry>,
     /// The faults that the file defines.

@@ -1,8 +1,9 @@
 //! The layers of a request. The highest layer that sets a key gives its value, and gets the blame for it.
 
-use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
+
+use rashomon_core::{OrderBy, SmallMap};
 
 use crate::file::{Mistake, line_of};
 use crate::{KindList, Nemesis, PlanError, PlanFile};
@@ -144,7 +145,7 @@ pub(crate) struct Layers(Vec<Arc<Layer>>);
 impl Layers {
     pub(crate) fn add(&mut self, layer: impl Into<Arc<Layer>>) {
         self.0.push(layer.into());
-        self.0.sort_by_key(|layer| layer.origin.rank());
+        self.0.order_by_key(|layer| layer.origin.rank());
     }
 
     pub(crate) fn iter(&self) -> impl Iterator<Item = &Layer> {
@@ -181,7 +182,7 @@ impl Layers {
         &'a self,
         key: impl Fn(&'a PlanFile) -> I,
     ) -> Table<'a, T> {
-        let mut entries = BTreeMap::new();
+        let mut entries = SmallMap::new();
         for Layer { origin, fields, .. } in self.iter() {
             for (name, value) in key(fields) {
                 entries.entry(name.as_str()).or_insert(Sourced { value, origin });
@@ -212,7 +213,7 @@ impl Layers {
 }
 
 /// The entries of a table such as `options`, by their names.
-pub(crate) type Table<'a, T> = BTreeMap<&'a str, Sourced<'a, &'a T>>;
+pub(crate) type Table<'a, T> = SmallMap<&'a str, Sourced<'a, &'a T>>;
 
 /// The entries without their origins.
 pub(crate) fn values<T: Clone, C: FromIterator<(String, T)>>(table: &Table<'_, T>) -> C {

@@ -50,7 +50,8 @@ impl System {
     /// A program for Maelstrom can get the requests of each of Maelstrom's workloads, also of one that its
     /// file does not list. Returns the system that serves the workload of a plan, and lets it settle.
     pub(crate) fn serving(self: Arc<System>, asked: Option<&str>) -> Arc<System> {
-        let workload = workload(asked.unwrap_or(&self.workloads[0])).filter(|_| self.conventions().takes_any_workload);
+        let workload =
+            workload(asked.unwrap_or(&self.workloads[0])).filter(|_| self.conventions().takes_any_workload);
         let Some(Workload { name, settles, .. }) = workload else { return self };
         let mut system = System::clone(&self);
         if system.workloads.iter().all(|own| own != name) {

@@ -1,9 +1,9 @@
 //! The faults of a plan, and their form in a plan file.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::time::Duration;
 
-use rashomon_core::{Disruption, Fault, FaultId, FaultKind, NodeId, Point, Roles, Value};
+use rashomon_core::{Disruption, Fault, FaultId, FaultKind, NodeId, Point, Roles, SmallSet, Value};
 use serde::{Deserialize, Serialize};
 
 use crate::derives::JsonSchema;
@@ -24,7 +24,7 @@ pub enum Nemesis {
 
 impl Nemesis {
     /// The kinds of fault that it injects.
-    pub fn kinds(&self) -> BTreeSet<FaultKind> {
+    pub fn kinds(&self) -> SmallSet<FaultKind> {
         match self {
             Nemesis::Random(random) => {
                 let slow = (random.kinds.contains(&FaultKind::PowerOff) && !random.no_slow_disk)

@@ -1,6 +1,6 @@
 //! A plan, which only [`Request::resolve`](crate::Request::resolve) makes, and its form as a plan file.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::ops::Deref;
 use std::sync::Arc;
 use std::time::Duration;
@@ -9,7 +9,7 @@ use rashomon_checkers::isolation::Level;
 use rashomon_core::format::VERSION;
 use rashomon_core::generator::Mix;
 use rashomon_core::{
-    DiskKind, FabricKind, Family, FaultKind, Map, NodeId, Roles, Scenario, Seed, Tolerance, Value,
+    DiskKind, FabricKind, Family, FaultKind, Map, NodeId, Roles, Scenario, Seed, SmallSet, Tolerance, Value,
 };
 use rashomon_results::UntestedFault;
 
@@ -119,8 +119,11 @@ impl Plan {
         let mut variation =
             Variation { nodes, concurrency, rate, time_limit, clocks, nemesis: self.nemesis.clone() };
         change(&mut variation);
-        self.varied(variation)
-            .map_err(|reason| PlanError { origin: "the changed plan".to_owned(), line: None, reason })
+        self.varied(variation).map_err(|reason| PlanError {
+            origin: "the changed plan".to_owned(),
+            line: None,
+            reason,
+        })
     }
 
     fn varied(&self, variation: Variation) -> Result<Plan, String> {
@@ -133,7 +136,8 @@ impl Plan {
         }
         if nemesis != self.nemesis || nodes != self.nodes {
             nemesis.prefer_custom(&self.system.declared.custom_faults);
-            check::nemesis(&nemesis, Cluster { nodes, ..self.cluster() }).map_err(|mistake| mistake.reason)?;
+            check::nemesis(&nemesis, Cluster { nodes, ..self.cluster() })
+                .map_err(|mistake| mistake.reason)?;
         }
         let values = Values { nodes, concurrency, rate, time_limit, clocks, nemesis, ..self.values.clone() };
         Ok(Plan { values, world: Arc::clone(&self.world) })
@@ -150,7 +154,8 @@ impl Plan {
     pub fn with_bugs_of(&self, other: &Plan) -> Plan {
         self.with(|plan| {
             // The stored plan must name the options that the plan of a bug would otherwise supply.
-            for option in self.system.options.iter().filter(|option| other.options.contains_key(option.name)) {
+            for option in self.system.options.iter().filter(|option| other.options.contains_key(option.name))
+            {
                 plan.options.entry(option.name).or_insert(option.value(option.default));
             }
             plan.bugs.clone_from(&other.bugs);
@@ -233,7 +238,7 @@ impl Plan {
     }
 
     /// The kinds of fault in the plan.
-    pub fn kinds(&self) -> BTreeSet<FaultKind> {
+    pub fn kinds(&self) -> SmallSet<FaultKind> {
         self.nemesis.kinds()
     }
 

@@ -6,7 +6,7 @@ use rashomon_core::{Fault, FaultId, FaultKind, MessageRole, NodePhase, Point, Ta
 
 use crate::file::Mistake;
 use crate::support::Cluster;
-use crate::{RecordedFault, Nemesis, Plan, ScriptStep, System, SystemKind};
+use crate::{Nemesis, Plan, RecordedFault, ScriptStep, System, SystemKind};
 
 /// The usual length of a round in a search of a system with several roles.
 pub const LONG_ROUND: Duration = Duration::from_secs(15);

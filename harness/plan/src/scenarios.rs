@@ -1,6 +1,6 @@
 //! Which scenarios a plan has, and in which order they run.
 
-use rashomon_core::{Scenario, unknown_of};
+use rashomon_core::{OrderBy, Scenario, unknown_of};
 
 use crate::layers::{Layers, Sourced};
 use crate::{Plan, PlanError, System};
@@ -52,7 +52,7 @@ pub fn supported(system: &System) -> Vec<Scenario> {
         all.push(Scenario::BadRequests);
     }
     all.retain(|scenario| system.tolerates.is_some() || !needs_failover(*scenario));
-    all.sort_by_key(|scenario| stage(*scenario));
+    all.order_by_key(|scenario| stage(*scenario));
     all
 }
 

@@ -1,11 +1,10 @@
 //! The state that the runs of a search of real processes share.
 
-use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
-use rashomon_core::FaultKind;
+use rashomon_core::{FaultKind, SmallMap, SmallSet};
 use rashomon_plan::{Learned, Plan};
 
 use crate::{FinishedRun, TimeBudget};
@@ -20,13 +19,13 @@ struct State {
     /// The observations of the finished runs.
     learned: Learned,
     /// The runs that are under way, by their seeds.
-    running: BTreeMap<u64, Running>,
+    running: SmallMap<u64, Running>,
     /// The time that the latest finished run needed for its start and its final checks.
     overhead: Duration,
     /// The time that all runs have spent on crashes in the first start.
     time_in_first_starts: Duration,
     /// The kinds of fault that any run has injected.
-    injected: BTreeSet<FaultKind>,
+    injected: SmallSet<FaultKind>,
     /// A file or socket outside the folders of the runs that a node has had open.
     fixed_path: Option<PathBuf>,
 }
@@ -125,7 +124,7 @@ impl SearchRun {
     }
 
     /// Publishes the kinds of fault that this run has injected, and returns those of all runs.
-    pub(crate) fn share_injections(&self, own: BTreeSet<FaultKind>) -> BTreeSet<FaultKind> {
+    pub(crate) fn share_injections(&self, own: SmallSet<FaultKind>) -> SmallSet<FaultKind> {
         let mut state = self.search.state();
         state.injected.extend(own);
         state.injected.clone()

@@ -3,14 +3,14 @@
 //! A simulation writes each event at once. In a live run, a thread moves the events from the world's tracer
 //! to the file, so that no client and no message waits for the disk.
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::VecDeque;
 use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::mpsc::{Receiver, Sender, channel};
 use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
 use std::time::Duration;
 
-use rashomon_core::{History, Map, NodeId, Op, Time, TraceEvent, Value};
+use rashomon_core::{History, Map, NodeId, Op, SmallMap, Time, TraceEvent, Value};
 use rashomon_results::store::TraceWriter;
 use rashomon_results::{Blame, RunFolder, RunVerdict, StoreError};
 use rashomon_verdict::InjectedFault;
@@ -121,7 +121,7 @@ impl RunTrace {
     }
 
     /// The current state of each node that describes itself.
-    pub(crate) fn states(&self) -> BTreeMap<NodeId, Map<String, Value>> {
+    pub(crate) fn states(&self) -> SmallMap<NodeId, Map<String, Value>> {
         self.output(true).writer.as_ref().map_or_default(|writer| writer.states().clone())
     }
 

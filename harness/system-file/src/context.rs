@@ -1,12 +1,11 @@
 //! The values of placeholders and the host names for each node of a program, in one run.
 
-use std::collections::BTreeMap;
 use std::io;
 use std::net::Ipv4Addr;
 use std::path::{Path, PathBuf};
 
 use rashomon_adapters::ClientProtocol;
-use rashomon_core::NodeId;
+use rashomon_core::{NodeId, SmallMap};
 use rashomon_user_text::Template;
 use regex_lite::Regex;
 
@@ -19,7 +18,7 @@ use super::image::container::{Container, DIR, SHARED};
 use super::plain_paths::PlainPaths;
 
 /// The address of every node.
-pub type NodeAddresses = BTreeMap<NodeId, Ipv4Addr>;
+pub type NodeAddresses = SmallMap<NodeId, Ipv4Addr>;
 
 /// The folder of a run that has the files of a built-in program.
 const UNPACKED: &str = "program";

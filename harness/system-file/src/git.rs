@@ -1,11 +1,13 @@
 //! Finds the files that git ignores. Local settings with passwords are often among them, so results never
 //! contain a copy of such a file.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::ffi::OsStr;
 use std::os::unix::ffi::OsStrExt;
 use std::path::{Path, PathBuf};
 use std::process::Command;
+
+use rashomon_core::SmallMap;
 
 use crate::tool::{Background, supervised};
 
@@ -17,7 +19,7 @@ pub struct IgnoredFiles {
     /// that whole folder, but did not ignore their originals.
     copied: BTreeSet<PathBuf>,
     /// The ignored paths of each repository; `None` if git has failed there.
-    repositories: BTreeMap<PathBuf, Option<BTreeSet<PathBuf>>>,
+    repositories: SmallMap<PathBuf, Option<BTreeSet<PathBuf>>>,
 }
 
 impl IgnoredFiles {
@@ -25,7 +27,7 @@ impl IgnoredFiles {
     pub fn new(folder: &Path) -> IgnoredFiles {
         let folder = canonical(folder);
         let copied = copied_by_run(&folder).unwrap_or_default();
-        IgnoredFiles { folder, copied, repositories: BTreeMap::new() }
+        IgnoredFiles { folder, copied, repositories: SmallMap::new() }
     }
 
     /// Returns the reason if a file must not be published. `name` is relative to the project's folder.

@@ -7,11 +7,11 @@
 //!   one node is named with `localhost`.
 //! - A node that is given the address of another node is expected to use it.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::net::SocketAddrV4;
 
 use rashomon_adapters::ClientProtocol;
-use rashomon_core::NodeId;
+use rashomon_core::{NodeId, SmallMap};
 use rashomon_user_text::Template;
 
 use crate::NodeContext;
@@ -32,8 +32,8 @@ pub struct SharedPorts {
 }
 
 /// The shared ports of each of these nodes that has any, and those of [`NodeId::CLIENTS`].
-pub fn shared_ports(nodes: &[NodeContext<'_>]) -> BTreeMap<NodeId, SharedPorts> {
-    let mut by_port = BTreeMap::<u16, Vec<NodeContext<'_>>>::new();
+pub fn shared_ports(nodes: &[NodeContext<'_>]) -> SmallMap<NodeId, SharedPorts> {
+    let mut by_port = SmallMap::<u16, Vec<NodeContext<'_>>>::new();
     for node in nodes {
         node.ports().into_iter().for_each(|port| by_port.entry(port).or_default().push(*node));
     }
@@ -44,13 +44,13 @@ pub fn shared_ports(nodes: &[NodeContext<'_>]) -> BTreeMap<NodeId, SharedPorts> 
         .map(|(port, nodes)| (port, nodes[0]))
         .collect();
     if !is_for_one_machine(nodes, &owners) {
-        return BTreeMap::new();
+        return SmallMap::new();
     }
 
     let address =
         |(port, owner): &(u16, NodeContext<'_>)| SocketAddrV4::new(owner.addresses[&owner.node], *port);
     let of_clients = SharedPorts { own: Vec::new(), remote: owners.iter().map(address).collect() };
-    let mut all = BTreeMap::from([(NodeId::CLIENTS, of_clients)]);
+    let mut all = SmallMap::from([(NodeId::CLIENTS, of_clients)]);
     for node in nodes.iter().filter(|node| is_command(node)) {
         let given = node.configuration();
         let mut ports = SharedPorts::default();

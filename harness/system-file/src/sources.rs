@@ -8,6 +8,7 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::os::unix::fs::MetadataExt;
 use std::path::{Component, Path, PathBuf};
 
+use rashomon_core::OrderBy;
 use rashomon_user_text::fields::{Field, Source};
 use rashomon_user_text::{Template, secrets};
 
@@ -205,7 +206,7 @@ impl Sources {
             }
             let listing = std::fs::read_dir(self.folder.join(&name)).into_iter().flatten().flatten();
             let mut entries: Vec<_> = listing.take(MAX_ENTRIES.saturating_sub(count)).collect();
-            entries.sort_by_key(std::fs::DirEntry::file_name);
+            entries.order_by_key(std::fs::DirEntry::file_name);
             let has =
                 |end: &str| entries.iter().any(|entry| entry.file_name().to_string_lossy().ends_with(end));
             let is_root = name.as_os_str().is_empty();

@@ -14,7 +14,7 @@ use rashomon_checkers::formats::{Format, HistorySource, Reading, read_within};
 use rashomon_checkers::registry::{ExternalChecker, find, is_builtin};
 use rashomon_checkers::{AllOf, Budget, Checker, KeyByKey, check_stream, excerpt, out_of_memory};
 use rashomon_core::figure::Figures;
-use rashomon_core::{panic_message, Class, History, HistoryError, Validity, Verdict};
+use rashomon_core::{Class, History, HistoryError, Validity, Verdict, panic_message};
 use rashomon_results::{RunFolder, StoreError};
 
 use crate::recovery::{Outcome, RecoveryFacts};
@@ -210,7 +210,8 @@ fn durability(Facts { rules, record, .. }: &Facts) -> Option<Durability> {
     let has_failed = record.observations.iter().any(|seen| seen.exemption().is_none())
         || record.failed_recoveries.iter().any(is_missed);
     // Maelstrom's totally available stores may never show a write at another node.
-    let keeps_memory = is_program && !rules.conventions().is_judged_at_end && !rules.may_restart && !has_failed;
+    let keeps_memory =
+        is_program && !rules.conventions().is_judged_at_end && !rules.may_restart && !has_failed;
     (is_needed && (rules.is_durable || keeps_memory) && !record.final_reads.is_empty()).then(|| Durability {
         final_reads: record.final_reads.clone(),
         isolation,

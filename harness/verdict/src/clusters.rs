@@ -1,5 +1,6 @@
 //! One verdict for a test that needed several clusters in a row.
 
+use rashomon_core::OrderBy;
 use rashomon_results::services::ServiceTable;
 use rashomon_results::trials::{TrialResult, TrialStatus};
 use rashomon_results::{Note, NoteKind, RunFinding, RunVerdict, Status};
@@ -44,7 +45,7 @@ pub fn combine(mut all: Vec<RunVerdict>) -> (usize, RunVerdict) {
         main.unused_known.retain(|entry| other.unused_known.contains(entry));
         main.info.seconds += other.info.seconds;
     }
-    main.findings.sort_by_key(|finding| finding.known.is_some());
+    main.findings.order_by_key(|finding| finding.known.is_some());
     (position, RunVerdict { services, trials, ..main }.concluded())
 }
 

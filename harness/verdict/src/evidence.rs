@@ -1,14 +1,13 @@
 //! Reads logs and repeats checks, so that the verdict can match `[[known]]` entries.
 
 use std::cell::RefCell;
-use std::collections::BTreeMap;
 use std::fs::File;
 use std::io::{BufRead, BufReader};
 use std::ops::RangeInclusive;
 use std::time::{Duration, Instant};
 
 use rashomon_checkers::custom::MODEL;
-use rashomon_core::{History, NodeId, Roles, Time, Verdict};
+use rashomon_core::{History, NodeId, Roles, SmallMap, Time, Verdict};
 use rashomon_results::{RunFolder, RunVerdict, logs};
 use regex_lite::Regex;
 
@@ -63,9 +62,9 @@ struct RunEvidence<'a> {
 #[derive(Default)]
 struct Cache {
     /// The times of the matching lines, for each node and pattern.
-    matches: BTreeMap<(NodeId, String), Vec<Time>>,
+    matches: SmallMap<(NodeId, String), Vec<Time>>,
     /// The lines of each node, with their times.
-    lines: BTreeMap<NodeId, Vec<(Time, String)>>,
+    lines: SmallMap<NodeId, Vec<(Time, String)>>,
     /// The time that repeated checks have taken.
     spent: Duration,
 }

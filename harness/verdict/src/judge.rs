@@ -9,7 +9,7 @@
 //! - a *violation* in every other case.
 
 use rashomon_checkers::registry::{find, noun};
-use rashomon_core::{Anomaly, Cause, Problem, Time, ToleranceRule, Validity, Verdict};
+use rashomon_core::{Anomaly, Cause, Problem, SmallMap, Time, ToleranceRule, Validity, Verdict};
 use rashomon_results::{
     Ended, Note, NoteKind, RunInfo, RunVerdict, Status, ToleratedFailure, Totals, counted, untested,
 };
@@ -263,7 +263,7 @@ fn note_crash_output(symptom: &Symptom, anomaly: &Anomaly, notes: &mut Vec<Note>
 
 /// One note for each kind of allowed node exit, except for those that a fault has asked for.
 fn allowed_exits(tolerated_failures: &[ToleratedFailure]) -> Vec<Note> {
-    let mut counts = std::collections::BTreeMap::<_, u64>::new();
+    let mut counts = SmallMap::<_, u64>::new();
     for used in tolerated_failures
         .iter()
         .filter(|used| used.tolerance.spec().allows && used.tolerance != ToleranceRule::AskedToStop)

@@ -1,10 +1,12 @@
 //! The facts of a run, which are stored as `facts.json`.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::ops::Range;
 
 use rashomon_core::recovery::Tally;
-use rashomon_core::{Anomaly, Assertion, Class, FaultId, FaultKind, Link, NodeId, Stalls, Time, Verdict};
+use rashomon_core::{
+    Anomaly, Assertion, Class, FaultId, FaultKind, Link, NodeId, SmallMap, SmallSet, Stalls, Time, Verdict,
+};
 use rashomon_plan::{Learned, PlannedTime};
 use rashomon_results::measurement::{Measurement, Recovery};
 use rashomon_results::services::Observed;
@@ -165,7 +167,7 @@ pub struct Record {
     #[serde(skip)]
     pub failed_recoveries: Vec<RecoveryFacts>,
     /// The nodes that have crashed. They stay down.
-    pub crashed: BTreeSet<NodeId>,
+    pub crashed: SmallSet<NodeId>,
     /// Whether an observation or a missed recovery rules out a valid verdict.
     #[serde(skip)]
     pub has_failed: bool,
@@ -250,7 +252,7 @@ pub struct Record {
     /// The names of the operations that were writes.
     pub write_operations: Vec<String>,
     /// What each requested kind of fault did.
-    pub coverage: BTreeMap<FaultKind, Coverage>,
+    pub coverage: SmallMap<FaultKind, Coverage>,
     /// The violated invariants, each with the time of the probe that violated it.
     pub violations: Vec<(Time, BrokenInvariant)>,
     /// Whether a violated invariant is a safety invariant, as opposed to a recovery invariant.
@@ -268,7 +270,7 @@ pub struct Record {
     /// What the interpreter's own checks have seen.
     pub checks: Vec<Check>,
     /// For each node with lines that match `fatal-log`: the pattern, and the number of those lines.
-    pub fatal_logs: BTreeMap<NodeId, (String, u64)>,
+    pub fatal_logs: SmallMap<NodeId, (String, u64)>,
     /// The connections that nodes have opened, each with its port.
     pub connections: Vec<(Link, u16)>,
     /// The faults that the run has left out, and those that could not affect all of a node's data.
@@ -287,7 +289,7 @@ impl Record {
     /// Adds a note for each node that has waited on a silent connection for the whole recovery timeout. This
     /// is no violation, since other threads of the node may still serve all clients.
     pub fn note_hung_calls(&mut self, now: Time, timeout: std::time::Duration) {
-        let mut counts = BTreeMap::<_, u64>::new();
+        let mut counts = SmallMap::<_, u64>::new();
         for silent in self.silent.iter().filter(|silent| silent.is_awaited && silent.since + timeout <= now) {
             *counts.entry((silent.link.from, silent.link.to, silent.port)).or_default() += 1;
         }
@@ -305,7 +307,7 @@ impl Record {
     }
 
     /// An empty record for a run with these kinds of fault.
-    pub fn new(requested: BTreeSet<FaultKind>) -> Record {
+    pub fn new(requested: SmallSet<FaultKind>) -> Record {
         let coverage = requested.into_iter().map(|kind| (kind, Coverage::new(kind))).collect();
         Record { coverage, ..Record::default() }
     }

@@ -9,7 +9,7 @@ use rashomon_checkers::isolation::Level;
 use rashomon_core::{
     AnyProbe, FaultKind, FaultName, Invariant, NodeId, NodeNames, Origin, Role, RoleInfo, Roles,
 };
-use rashomon_plan::{Conventions, Availability, KnownEntry, Plan};
+use rashomon_plan::{Availability, Conventions, KnownEntry, Plan};
 use serde::{Deserialize, Serialize};
 
 use crate::Record;

@@ -10,7 +10,7 @@ mod tests;
 use std::path::{Path, PathBuf};
 
 use maud::{DOCTYPE, Html, html};
-use rashomon_core::Validity;
+use rashomon_core::{OrderBy, Validity};
 use rashomon_results::comparison::rows::{PLOTS, Row};
 use rashomon_results::comparison::summary::{Cell, Summary, verdict};
 use rashomon_results::comparison::{CHANGE_COLUMNS, Comparison, MeasuredRun, change_cells, grouped};
@@ -189,7 +189,7 @@ fn distributions(comparison: &Comparison, rows: &[Row<'_>]) -> Html {
 fn runs(comparison: &Comparison) -> Html {
     let metrics = [Metric::Outage, Metric::Recovery, Metric::Errors];
     let mut runs: Vec<&MeasuredRun> = comparison.runs.iter().collect();
-    runs.sort_by_key(|run| std::cmp::Reverse(run.valid));
+    runs.order_by_key(|run| std::cmp::Reverse(run.valid));
     html! {
         section #runs {
             h2 { "runs" }

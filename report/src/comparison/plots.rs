@@ -1,6 +1,7 @@
 //! The plots of runs over time, and the colours and labels that all plots share.
 
 use maud::{Html, html};
+use rashomon_core::OrderBy;
 use rashomon_core::figure::Unit;
 use rashomon_results::comparison::{Comparison, MeasuredRun, grouped};
 use rashomon_results::measurement::{Bucket, Metric, Quantity};
@@ -69,7 +70,7 @@ pub(super) fn over_time(comparison: &Comparison, runs: &[&MeasuredRun]) -> Html 
 
 fn curves(subject: &str, runs: &[&MeasuredRun], [rate, latency]: &[Chart; 2]) -> Html {
     let mut ranked = runs.to_vec();
-    ranked.sort_by_key(|run| run.reading(Metric::Outage).map(|outage| (outage.value * 1e3) as u64));
+    ranked.order_by_key(|run| run.reading(Metric::Outage).map(|outage| (outage.value * 1e3) as u64));
     let median = ranked[ranked.len() / 2];
     let curve = &median.measurement.curve;
     let half = curve.buckets.get(1).map_or(0.0, |second| (second.at - curve.buckets[0].at) / 2.0);

@@ -14,6 +14,7 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use maud::{DOCTYPE, Html, html};
+use rashomon_core::OrderBy;
 use rashomon_results::describe;
 use rashomon_results::plan::PlanView;
 use rashomon_results::store::{check_own, document};
@@ -119,7 +120,7 @@ fn read(out: &Path, mut problems: Vec<String>) -> Result<Contents, StoreError> {
     if unfinished > 0 {
         problems.push(format!("{} no verdict", describe::counted(unfinished, "run has", "runs have")));
     }
-    rows.sort_by(|one, other| (&other.info.started, &other.name).cmp(&(&one.info.started, &one.name)));
+    rows.order_by(|one, other| (&other.info.started, &other.name).cmp(&(&one.info.started, &one.name)));
     Ok(Contents { rows, whole: whole(suites, single, problems) })
 }
 

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use maud::{Html, html};
-use rashomon_core::FaultKind;
+use rashomon_core::{FaultKind, SmallSet};
 use rashomon_results::describe::{clean, counted};
 use rashomon_results::services::ServiceTable;
 use rashomon_results::systems::by_system;
@@ -33,7 +33,7 @@ pub(super) fn section(suite: &Suite) -> Html {
 fn table(system: &str, cases: &[&Case], supported: Option<&SuiteSystem>) -> Html {
     let untested = untested::of_cases(cases, &[]);
     let mut workloads: BTreeSet<&String> = cases.iter().flat_map(|case| &case.info.workload).collect();
-    let mut faults: BTreeSet<FaultKind> = untested.iter().map(|fault| fault.kind).collect();
+    let mut faults: SmallSet<FaultKind> = untested.iter().map(|fault| fault.kind).collect();
     faults.extend(cases.iter().flat_map(|case| &case.faults.effective));
     if let Some(supported) = supported {
         workloads.extend(&supported.workloads);

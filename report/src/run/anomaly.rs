@@ -4,7 +4,7 @@
 use std::time::Duration;
 
 use maud::{Html, html};
-use rashomon_core::{Anomaly, Op, Time, Value};
+use rashomon_core::{Anomaly, Op, OrderBy, Time, Value};
 use rashomon_results::Blame;
 use rashomon_results::anomalies::{Group, moment};
 use rashomon_results::describe::{self, Pair};
@@ -197,7 +197,7 @@ fn core<'a>(parts: &Parts<'a>, anomaly: &Anomaly, cycle: Option<&Cycle>) -> Vec<
             core.push((op, parts.history.partner_of(op)));
         }
     }
-    core.sort_by_key(|(invoke, _)| invoke.index);
+    core.order_by_key(|(invoke, _)| invoke.index);
     core
 }
 

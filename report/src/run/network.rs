@@ -1,10 +1,8 @@
 //! The messages of each link, and the state and the files of each node.
 
-use std::collections::BTreeSet;
-
 use maud::{Html, html};
 use rashomon_core::switch::LinkCounts;
-use rashomon_core::{Link, NodeId, NodeNames};
+use rashomon_core::{Link, NodeId, NodeNames, SmallSet};
 use rashomon_results::describe;
 use rashomon_results::logs::NodeLog;
 use rashomon_results::store::{Network, NodeReport};
@@ -74,7 +72,7 @@ fn sum(network: &Network) -> LinkCounts {
 }
 
 fn matrix(network: &Network, names: &NodeNames) -> Html {
-    let nodes: BTreeSet<NodeId> =
+    let nodes: SmallSet<NodeId> =
         network.links.iter().flat_map(|report| [report.link.from, report.link.to]).collect();
     let shown: Vec<NodeId> = nodes.iter().copied().take(MAX).collect();
     let total = sum(network);

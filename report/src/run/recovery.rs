@@ -4,8 +4,8 @@
 use std::collections::BTreeMap;
 
 use maud::{Html, html};
-use rashomon_core::Time;
 use rashomon_core::recovery::{Judgement, SampleResult, Series, Signal, Tally, Timeline};
+use rashomon_core::{OrderBy, Time};
 use rashomon_results::JudgedTimeline;
 use rashomon_results::describe;
 use rashomon_results::faults::FaultSpan;
@@ -43,7 +43,7 @@ fn chart(
     let result = if matches!(judgement, Judgement::Missed(_)) { "Not recovered" } else { "Undecided" };
     let faults = spans.iter().filter(|span| timeline.faults.contains(&span.id));
     let mut rows: Vec<&Series> = timeline.series.iter().collect();
-    rows.sort_by_key(|series| (series.signal != outage.signal, after_fault(timeline, series).errors == 0));
+    rows.order_by_key(|series| (series.signal != outage.signal, after_fault(timeline, series).errors == 0));
     html! {
         h3 { (result) ": " (label(&outage.signal)) }
         div.signals {

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use maud::{Html, html};
-use rashomon_core::NodeId;
+use rashomon_core::{NodeId, SmallMap};
 use rashomon_results::Status;
 use rashomon_results::describe;
 use rashomon_results::services::{ALL, LEGEND, ServiceTable};
@@ -103,7 +103,7 @@ fn drawing(table: &ServiceTable) -> Html {
     let clients = NodeId::CLIENTS.to_string();
     let own = table.services.iter().filter(|service| *service != ALL).take(MAX);
     let services: Vec<&str> = [&clients].into_iter().chain(own).map(String::as_str).collect();
-    let mut ports = BTreeMap::<_, Vec<String>>::new();
+    let mut ports = SmallMap::<_, Vec<String>>::new();
     for call in table
         .connections
         .iter()

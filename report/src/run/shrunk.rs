@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use maud::{Html, html};
-use rashomon_core::{Time, TraceEvent};
+use rashomon_core::{OrderBy, Time, TraceEvent};
 use rashomon_results::anomalies::moment;
 use rashomon_results::describe;
 use rashomon_results::faults::FaultSpan;
@@ -28,7 +28,7 @@ pub(super) fn section(parts: &Parts<'_>, spans: &[FaultSpan]) -> Html {
     let mut causes: Vec<Cause> = causes(parts, spans).filter(|cause| cause.at <= end).collect();
     let more = causes.len().saturating_sub(MAX_CAUSES);
     causes.truncate(MAX_CAUSES);
-    causes.sort_by_key(|cause| cause.at);
+    causes.order_by_key(|cause| cause.at);
     html! {
         section #shrunk {
             @if parts.is_minimal() {

@@ -1,11 +1,10 @@
 //! Explains the views of the state that the timeline draws, and shows how a hash ring changed.
 
-use std::collections::BTreeMap;
 use std::f64::consts::TAU;
 use std::fmt::Write as _;
 
 use maud::{Html, html};
-use rashomon_core::{LaneState, NodeId, Time};
+use rashomon_core::{LaneState, NodeId, OrderBy, SmallMap, Time};
 use rashomon_results::describe;
 
 use super::Parts;
@@ -82,9 +81,9 @@ fn rings(lane: &ShownLane<'_>, end: Time) -> Html {
     let last = periods.pop();
     // Skip short-lived rings, such as those that appear while the nodes start one by one.
     periods.retain(|period| period.to.since(period.from) > end.since(Time::ZERO) / 100);
-    periods.sort_by_key(|period| std::cmp::Reverse(period.to.since(period.from)));
+    periods.order_by_key(|period| std::cmp::Reverse(period.to.since(period.from)));
     periods.truncate(RINGS - 1);
-    periods.sort_by_key(|period| period.from);
+    periods.order_by_key(|period| period.from);
     periods.extend(last);
     let before = [None].into_iter().chain(periods.iter().map(Some));
     html! {
@@ -97,7 +96,7 @@ fn rings(lane: &ShownLane<'_>, end: Time) -> Html {
 
 fn circle(period: &Period<'_>, before: Option<&Period<'_>>) -> Html {
     let Period { from, to, text, owners } = period;
-    let mut parts: BTreeMap<&str, Vec<usize>> = BTreeMap::new();
+    let mut parts: SmallMap<&str, Vec<usize>> = SmallMap::new();
     for (part, owner) in owners.iter().enumerate() {
         parts.entry(owner).or_default().push(part);
     }

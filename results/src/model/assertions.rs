@@ -1,8 +1,6 @@
 //! Lists the assertions in a tested program that should have been true at least once, but never were.
 
-use std::collections::BTreeMap;
-
-use rashomon_core::Assertion;
+use rashomon_core::{Assertion, SmallMap};
 
 use crate::Case;
 use crate::text::describe;
@@ -15,7 +13,7 @@ const MAX_LISTED: usize = 20;
 /// Combines the assertions of all runs of each system, and returns those that should have held in some run
 /// but never did.
 pub(crate) fn never_held(cases: &[Case]) -> Vec<Assertion> {
-    let mut systems: BTreeMap<_, Vec<&Assertion>> = BTreeMap::new();
+    let mut systems: SmallMap<_, Vec<&Assertion>> = SmallMap::new();
     for case in cases {
         systems.entry(&case.info.system).or_default().extend(&case.assertions);
     }

@@ -9,7 +9,7 @@ use std::fmt;
 use std::path::Path;
 
 use super::command::CommandKey;
-use rashomon_core::FaultKind;
+use rashomon_core::{FaultKind, OrderBy};
 use serde::{Deserialize, Serialize};
 
 use crate::model::earlier::EarlierResults;
@@ -101,7 +101,8 @@ impl EarlierCase {
             return false;
         }
         let command = self.command.as_deref().map(CommandKey::of);
-        let is_repeat = |case: &&Case| case.info.plan_hash == self.plan_hash && case.info.command_key() == command;
+        let is_repeat =
+            |case: &&Case| case.info.plan_hash == self.plan_hash && case.info.command_key() == command;
         let repeats = || cases.iter().filter(is_repeat);
         let has_faults =
             |case: &Case| self.effective_faults.iter().all(|kind| case.faults.effective.contains(kind));
@@ -227,7 +228,7 @@ impl Baseline {
                 self.findings.push(ComparedFinding::of(group, Change::New));
             }
         }
-        self.findings.sort_by_key(|finding| finding.change);
+        self.findings.order_by_key(|finding| finding.change);
         self
     }
 

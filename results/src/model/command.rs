@@ -3,6 +3,7 @@
 use std::fmt;
 use std::path::Path;
 
+use rashomon_core::OrderBy;
 use rashomon_core::shell::{join_command, quoted};
 
 /// The flags that change how a run ends, and are no part of its plan.
@@ -116,7 +117,7 @@ impl CommandKey {
             words.chunk_by(|_, next| !next.starts_with("--")).map(<[String]>::to_vec).collect();
         // The values of a repeated flag keep their order, since a later one may replace an earlier one.
         if let Some((_, flags)) = groups.split_first_mut() {
-            flags.sort_by(|one, other| one[0].cmp(&other[0]));
+            flags.order_by(|one, other| one[0].cmp(&other[0]));
         }
         CommandKey(groups)
     }
@@ -152,7 +153,10 @@ mod tests {
     #[test]
     fn only_the_order_of_different_flags_is_ignored() {
         let key = |flags: &str| CommandKey::of(&format!("rashomon sim {flags}"));
-        assert_eq!(key("raft --seeds 5 --keep-going --set a=1"), key("raft --set a=1 --keep-going --seeds 5"));
+        assert_eq!(
+            key("raft --seeds 5 --keep-going --set a=1"),
+            key("raft --set a=1 --keep-going --seeds 5")
+        );
         assert_ne!(key("raft --seed 1 --seeds 5"), key("raft --seed 5 --seeds 1"));
         assert_ne!(key("raft --set a=1 --set a=2"), key("raft --set a=2 --set a=1"));
         assert_ne!(key("raft zab"), key("zab raft"));

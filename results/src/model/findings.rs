@@ -2,10 +2,10 @@
 //! or report a problem once, however often it occurred.
 
 use std::cmp::Reverse;
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::fmt;
 
-use rashomon_core::{Anomaly, Cause, Class, FaultId, Validity, Verdict};
+use rashomon_core::{Anomaly, Cause, Class, FaultId, OrderBy, SmallMap, SmallSet, Validity, Verdict};
 use serde::{Deserialize, Serialize};
 
 use crate::model::assertions;
@@ -94,7 +94,7 @@ pub struct RunFinding {
     pub blame: Option<Blame>,
     /// The faults that are the only suspect of a later failure. They are not serialized.
     #[serde(skip)]
-    pub repeated_by: BTreeSet<FaultId>,
+    pub repeated_by: SmallSet<FaultId>,
     /// The log lines that appeared only during or after faults, each with its node and count.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub new_lines: Vec<String>,
@@ -254,8 +254,8 @@ impl<'a> FindingGroup<'a> {
     pub(crate) fn all(cases: &'a [Case]) -> Vec<FindingGroup<'a>> {
         let mut found: Vec<_> =
             cases.iter().flat_map(|case| case.findings.iter().map(move |finding| (case, finding))).collect();
-        found.sort_by_key(|(_, finding)| finding.events);
-        let mut groups = BTreeMap::new();
+        found.order_by_key(|(_, finding)| finding.events);
+        let mut groups = SmallMap::new();
         for (case, finding) in found {
             let system = &case.info.system;
             let reason = finding.known.as_ref().map(|entry| &entry.reason);
@@ -272,7 +272,7 @@ impl<'a> FindingGroup<'a> {
             group.keys.extend(finding.keys());
         }
         let mut groups: Vec<_> = groups.into_values().collect();
-        groups.sort_by_key(|group| Reverse((group.finding.status(), group.cases.len())));
+        groups.order_by_key(|group| Reverse((group.finding.status(), group.cases.len())));
         groups
     }
 
@@ -290,7 +290,7 @@ impl<'a> FindingGroup<'a> {
 /// The `[[known]]` entries that matched no failure in any of the cases.
 pub(crate) fn unused(cases: &[Case]) -> Vec<EntryInfo> {
     // Identify entries by their content. Their file and line differ between machines, and after an edit.
-    let mut unused = BTreeMap::new();
+    let mut unused = SmallMap::new();
     for case in cases {
         unused.extend(case.unused_known.iter().map(|entry| ((&entry.signature, &entry.reason), entry)));
     }

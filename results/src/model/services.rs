@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use rashomon_core::{FaultKind, Time};
+use rashomon_core::{FaultKind, SmallSet, Time};
 use serde::{Deserialize, Serialize};
 
 use crate::Status;
@@ -18,7 +18,7 @@ pub struct ServiceTable {
     /// The names of the services, which are the rows of the table.
     pub services: Vec<String>,
     /// The kinds of fault, which are the columns of the table.
-    pub faults: BTreeSet<FaultKind>,
+    pub faults: SmallSet<FaultKind>,
     /// The results for each combination of service and fault that was tried.
     pub cells: Vec<ServiceCell>,
     /// For each long-running service, how the test notices that it is down. Empty if there is only one such

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::fmt;
 use std::str::FromStr;
 
-use rashomon_core::ParseError;
+use rashomon_core::{ParseError, SmallMap};
 use serde::{Deserialize, Serialize};
 
 use crate::Suite;
@@ -95,7 +95,7 @@ impl From<Shard> for String {
 
 /// Describes each shard that a job lacks. A shard of another job never stands in for it.
 pub(super) fn missing_shards(suites: &[Suite]) -> Vec<String> {
-    let mut jobs: BTreeMap<_, (_, BTreeMap<u64, u64>)> = BTreeMap::new();
+    let mut jobs: SmallMap<_, (_, BTreeMap<u64, u64>)> = SmallMap::new();
     for Suite { shard, job, info, .. } in suites {
         if let Some(Shard { index, of }) = *shard {
             let key = (job, info.command_key(), &info.system_version, of);

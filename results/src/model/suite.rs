@@ -12,7 +12,7 @@ use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
 use std::time::SystemTime;
 
-use rashomon_core::{Assertion, FaultKind, Map, Time, Validity, Value};
+use rashomon_core::{Assertion, FaultKind, Map, OrderBy, SmallMap, SmallSet, Time, Validity, Value};
 use serde::{Deserialize, Serialize};
 
 use crate::model::services::ServiceTable;
@@ -40,7 +40,7 @@ pub struct SearchSpace {
     /// The names of the workloads.
     pub workloads: BTreeSet<String>,
     /// The kinds of fault.
-    pub faults: BTreeSet<FaultKind>,
+    pub faults: SmallSet<FaultKind>,
 }
 
 /// The result of one case.
@@ -338,7 +338,7 @@ impl Suite {
     /// The cases, the worst first.
     pub(crate) fn worst_first(&self) -> Vec<&Case> {
         let mut cases: Vec<&Case> = self.cases.iter().collect();
-        cases.sort_by_key(|case| std::cmp::Reverse(if case.vacuous { Status::Valid } else { case.status }));
+        cases.order_by_key(|case| std::cmp::Reverse(if case.vacuous { Status::Valid } else { case.status }));
         cases
     }
 
@@ -346,7 +346,7 @@ impl Suite {
     /// frequent. Each group begins with its simplest case.
     pub fn findings(&self) -> Vec<FindingGroup<'_>> {
         let mut groups = FindingGroup::all(&self.cases);
-        groups.sort_by_key(|group| self.change_of(group) != Some(Change::New));
+        groups.order_by_key(|group| self.change_of(group) != Some(Change::New));
         groups
     }
 
@@ -367,7 +367,7 @@ impl Suite {
     /// goes into the names of its cases, and into its errors and notes.
     pub fn join(name: String, info: RunInfo, parts: Vec<(&str, Suite)>) -> Suite {
         let (mut cases, mut notes, mut spaces) = (Vec::new(), Vec::new(), Vec::new());
-        let mut errors: BTreeMap<String, Vec<&str>> = BTreeMap::new();
+        let mut errors: SmallMap<String, Vec<&str>> = SmallMap::new();
         let mut expected: u64 = 0;
         for (system, part) in parts {
             expected = expected.saturating_add(part.expected);
@@ -400,7 +400,8 @@ impl Suite {
             workload: common(&suites, |suite| suite.info.workload.clone()).flatten(),
             bugs: common(&suites, |suite| suite.info.bugs.clone()).unwrap_or_default(),
             seed: suites.iter().filter_map(|suite| suite.info.seed).min(),
-            command: common(&suites, |suite| suite.info.command_key()).and_then(|_| suites[0].info.command.clone()),
+            command: common(&suites, |suite| suite.info.command_key())
+                .and_then(|_| suites[0].info.command.clone()),
             started: suites.iter().filter_map(|suite| suite.info.started.clone()).min(),
             seconds: suites.iter().map(|suite| suite.info.seconds).sum(),
             run: None,
@@ -414,7 +415,7 @@ impl Suite {
         let systems = SuiteSystem::merged(suites.iter().flat_map(|suite| suite.systems.clone()));
         let baseline = Baseline::merged(suites.iter().filter_map(|suite| suite.baseline.clone()));
         let unfinished = suites.iter().any(|suite| suite.unfinished);
-        let mut commands: BTreeMap<_, Vec<Case>> = BTreeMap::new();
+        let mut commands: SmallMap<_, Vec<Case>> = SmallMap::new();
         let mut notes = Vec::new();
         for suite in suites {
             for note in suite.notes {
@@ -430,7 +431,7 @@ impl Suite {
             problems.extend(vacuous_systems(cases).into_iter().map(|problem| format!("{name}: {problem}")));
         }
         let mut cases: Vec<Case> = commands.into_values().flatten().collect();
-        cases.sort_by(|one, other| {
+        cases.order_by(|one, other| {
             let key = |case: &Case| (case.info.system.clone(), case.info.workload.clone(), case.info.seed);
             key(one).cmp(&key(other)).then_with(|| one.name.cmp(&other.name))
         });

@@ -1,9 +1,9 @@
 //! The systems of a suite, and the grid that shows what each kind of fault did to each of them.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::time::Duration;
 
-use rashomon_core::{FaultKind, Time, Validity};
+use rashomon_core::{FaultKind, SmallMap, SmallSet, Time, Validity};
 use serde::{Deserialize, Serialize};
 
 use crate::model::suite::too_many_vacuous;
@@ -22,7 +22,7 @@ pub struct SuiteSystem {
     /// The workloads that it serves.
     pub workloads: BTreeSet<String>,
     /// The kinds of fault that it supports in the world of the command.
-    pub faults: BTreeSet<FaultKind>,
+    pub faults: SmallSet<FaultKind>,
     /// Why the command has left the system out, if it has.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub skipped: Option<String>,
@@ -96,13 +96,13 @@ impl<'a> Grid<'a> {
             let missed = case.faults.untested.iter().filter(|fault| fault.was_tried());
             missed.map(|fault| fault.kind).chain(case.faults.effective.iter().copied())
         });
-        Grid { faults: tried.collect::<BTreeSet<_>>().into_iter().collect(), rows }
+        Grid { faults: tried.collect::<SmallSet<_>>().into_iter().collect(), rows }
     }
 }
 
 /// Groups cases by the name of their system.
-pub fn by_system(cases: &[Case]) -> BTreeMap<&str, Vec<&Case>> {
-    let mut systems: BTreeMap<&str, Vec<&Case>> = BTreeMap::new();
+pub fn by_system(cases: &[Case]) -> SmallMap<&str, Vec<&Case>> {
+    let mut systems: SmallMap<&str, Vec<&Case>> = SmallMap::new();
     for case in cases {
         systems.entry(case.system()).or_default().push(case);
     }

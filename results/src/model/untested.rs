@@ -1,9 +1,8 @@
 //! The faults that a verdict says nothing about, because they were not possible or had no effect.
 
 use std::borrow::Borrow;
-use std::collections::{BTreeMap, BTreeSet};
 
-use rashomon_core::FaultKind;
+use rashomon_core::{FaultKind, OrderBy, SmallMap, SmallSet};
 use serde::{Deserialize, Serialize};
 
 use crate::text::describe;
@@ -99,7 +98,7 @@ pub fn of_run(verdict: &RunVerdict, known: &[UntestedFault]) -> Vec<UntestedFaul
 /// chosen but never did.
 pub fn of_cases(cases: &[impl Borrow<Case>], spaces: &[SearchSpace]) -> Vec<UntestedFault> {
     let cases: Vec<&Case> = cases.iter().map(Borrow::borrow).collect();
-    let effective: BTreeSet<_> = cases
+    let effective: SmallSet<_> = cases
         .iter()
         .flat_map(|case| case.faults.effective.iter().map(|kind| (&case.info.system, *kind)))
         .collect();
@@ -122,14 +121,14 @@ pub fn of_cases(cases: &[impl Borrow<Case>], spaces: &[SearchSpace]) -> Vec<Unte
 
 fn one_per_kind(mut faults: Vec<UntestedFault>) -> Vec<UntestedFault> {
     faults.sort_unstable();
-    faults.sort_by_key(|fault| (fault.kind, !fault.partial, fault.no_time));
+    faults.order_by_key(|fault| (fault.kind, !fault.partial, fault.no_time));
     faults.dedup_by_key(|fault| fault.kind);
     faults
 }
 
 /// A label and a text for each group of faults with the same reason.
 pub fn listed(faults: &[UntestedFault]) -> Vec<(&'static str, String)> {
-    let mut groups: BTreeMap<_, Vec<&str>> = BTreeMap::new();
+    let mut groups: SmallMap<_, Vec<&str>> = SmallMap::new();
     for fault in faults {
         groups
             .entry((fault.possible, fault.partial, fault.no_time, &fault.reason))

@@ -3,7 +3,7 @@
 use std::fs;
 use std::path::{Path, PathBuf};
 
-use rashomon_core::{NodeId, Time};
+use rashomon_core::{NodeId, OrderBy, Time};
 use serde::Deserialize;
 
 use super::{RunFolder, StoreError, document};
@@ -55,7 +55,7 @@ impl RunFolder {
                 document::read(&folder.join("crash.json"), "crash")?.map(|crash| Crash { files, ..crash }),
             );
         }
-        crashes.sort_by_key(|crash| crash.time);
+        crashes.order_by_key(|crash| crash.time);
         Ok(crashes)
     }
 }

@@ -5,7 +5,7 @@ use std::io::{BufReader, ErrorKind};
 use std::path::{Path, PathBuf};
 use std::time::SystemTime;
 
-use rashomon_core::{History, NodeId, NodeNames, RecordedView, Time};
+use rashomon_core::{History, NodeId, NodeNames, OrderBy, RecordedView, Time};
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
@@ -129,7 +129,7 @@ impl RunFolder {
                 runs.extend(RunFolder::open(&path));
             }
         }
-        runs.sort_by(|one: &RunFolder, other| one.path.cmp(&other.path));
+        runs.order_by(|one: &RunFolder, other| one.path.cmp(&other.path));
         Ok(runs)
     }
 

@@ -1,10 +1,8 @@
 //! Counters of the messages of a run.
 
-use std::collections::BTreeMap;
-
 use rashomon_core::format::VERSION;
 use rashomon_core::switch::LinkCounts;
-use rashomon_core::{Link, NodeId, Roles};
+use rashomon_core::{Link, NodeId, Roles, SmallMap};
 use serde::{Deserialize, Serialize};
 
 /// The counters of every link and node at the end of a run: `network.json`.
@@ -18,8 +16,8 @@ pub struct Network {
     pub nodes: Vec<NodeReport>,
     /// Packets of each sender that the kernel dropped because the harness did not read them in time. They
     /// count for no link.
-    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
-    pub unsent: BTreeMap<NodeId, u64>,
+    #[serde(default, skip_serializing_if = "SmallMap::is_empty")]
+    pub unsent: SmallMap<NodeId, u64>,
 }
 
 /// The traffic of one link.
@@ -58,7 +56,7 @@ impl Network {
     /// The counters of a run, in the current version of the format.
     pub fn new(links: impl IntoIterator<Item = (Link, LinkCounts)>, nodes: Vec<NodeReport>) -> Network {
         let links = links.into_iter().map(|(link, counts)| LinkReport { link, counts }).collect();
-        Network { version: VERSION, links, nodes, unsent: BTreeMap::new() }
+        Network { version: VERSION, links, nodes, unsent: SmallMap::new() }
     }
 
     /// Adds the role of each node, unless all nodes are alike.

@@ -4,7 +4,6 @@ use std::collections::BTreeSet;
 use std::iter::once;
 use std::ops::Range;
 
-use console::measure_text_width;
 use super::csv;
 use crate::model::comparison::contrast::Contrast;
 use crate::model::comparison::rows::interval;
@@ -13,6 +12,7 @@ use crate::model::comparison::{Comparison, MeasuredRun, Search};
 use crate::model::measurement::{Reading, joined};
 use crate::text::terminal::{Align, Table, wrap};
 use crate::text::{describe, markdown};
+use console::measure_text_width;
 
 /// The head of a table of the figures that have changed since the baseline.
 pub const CHANGE_COLUMNS: [&str; 4] = ["figure", "baseline", "now", "change"];
@@ -128,7 +128,19 @@ impl Comparison {
         let keys: Vec<String> = self.quantities().into_iter().map(|quantity| quantity.key).collect();
         let labels: BTreeSet<&String> = self.runs.iter().flat_map(|run| run.labels.keys()).collect();
         let changes = self.changes();
-        let first = ["system", "system_version", "workload", "value", "fault", "rate", "seed", "valid", "complete", "starved", "search"];
+        let first = [
+            "system",
+            "system_version",
+            "workload",
+            "value",
+            "fault",
+            "rate",
+            "seed",
+            "valid",
+            "complete",
+            "starved",
+            "search",
+        ];
         // A varied rate has a column anyway.
         let is_new = |(name, _): &&(String, String)| !first.contains(&name.as_str());
         let line = |run: &MeasuredRun| {

@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 use std::fmt::Write as _;
 use std::time::Duration;
 
-use rashomon_core::{Anomaly, Counts, History, Kind, Op, Phase, Time, Verdict, is_control};
+use rashomon_core::{Anomaly, Counts, History, Kind, Op, OrderBy, Phase, Time, Verdict, is_control};
 use serde_json::Value;
 
 /// Maximum length of a formatted value, in characters.
@@ -238,7 +238,7 @@ pub fn essential<'a>(
         core.iter().partition(|(invoke, _)| needed.contains(&invoke.index));
     let room = limit.saturating_sub(kept.len()).min(others.len());
     kept.extend(if impossible.is_empty() { &others[..room] } else { &others[others.len() - room..] });
-    kept.sort_by_key(|(invoke, _)| invoke.index);
+    kept.order_by_key(|(invoke, _)| invoke.index);
     kept
 }
 

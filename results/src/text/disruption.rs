@@ -1,15 +1,13 @@
 //! Formats disruptions as text.
 
-use std::collections::BTreeSet;
-
-use rashomon_core::{Disruption, Link, NodeId, Skew};
+use rashomon_core::{Disruption, Link, NodeId, OrderBy, Skew, SmallSet};
 
 use crate::text::describe;
 
 /// The nodes or links of a disruption in one line: `n1 n2 | n3 n4 n5`, `n4`, `20% lost on every link`.
 ///
 /// `nodes` are all nodes of the cluster, which are needed to recognise a partition into groups.
-pub fn resolved(disruption: &Disruption, nodes: &BTreeSet<NodeId>) -> String {
+pub fn resolved(disruption: &Disruption, nodes: &SmallSet<NodeId>) -> String {
     match disruption {
         Disruption::Links { links, rule, .. } => {
             let mut parts = Vec::new();
@@ -84,7 +82,7 @@ fn names<'a>(nodes: impl IntoIterator<Item = &'a NodeId>) -> String {
     nodes.into_iter().map(NodeId::to_string).collect::<Vec<_>>().join(" ")
 }
 
-fn describe_links(links: &[Link], nodes: &BTreeSet<NodeId>) -> String {
+fn describe_links(links: &[Link], nodes: &SmallSet<NodeId>) -> String {
     let nodes = endpoints(links, nodes);
     let common = common_nodes(links);
     if links.len() == nodes.len() * nodes.len().saturating_sub(1) {
@@ -97,23 +95,23 @@ fn describe_links(links: &[Link], nodes: &BTreeSet<NodeId>) -> String {
 }
 
 /// The nodes, and the clients if these links name them.
-fn endpoints(links: &[Link], nodes: &BTreeSet<NodeId>) -> BTreeSet<NodeId> {
+fn endpoints(links: &[Link], nodes: &SmallSet<NodeId>) -> SmallSet<NodeId> {
     let clients = links.iter().any(|link| link.is_of_clients()).then_some(NodeId::CLIENTS);
     nodes.iter().copied().chain(clients).collect()
 }
 
 /// Describes a cut by its groups if it separates groups completely (`n1 n2 | n3 n4 n5`), otherwise link by
 /// link.
-fn cut(links: &[Link], nodes: &BTreeSet<NodeId>) -> String {
+fn cut(links: &[Link], nodes: &SmallSet<NodeId>) -> String {
     let nodes = endpoints(links, nodes);
-    let cut: BTreeSet<Link> = links.iter().copied().collect();
+    let cut: SmallSet<Link> = links.iter().copied().collect();
     let severed = |a: NodeId, b: NodeId| {
         cut.contains(&Link { from: a, to: b }) || cut.contains(&Link { from: b, to: a })
     };
-    let mut left: BTreeSet<NodeId> = nodes.clone();
-    let mut groups: Vec<BTreeSet<NodeId>> = Vec::new();
+    let mut left: SmallSet<NodeId> = nodes.clone();
+    let mut groups: Vec<SmallSet<NodeId>> = Vec::new();
     while let Some(seed) = left.pop_first() {
-        let mut group = BTreeSet::from([seed]);
+        let mut group = SmallSet::from([seed]);
         let mut pending = vec![seed];
         while let Some(node) = pending.pop() {
             let joined: Vec<NodeId> = left.iter().copied().filter(|other| !severed(node, *other)).collect();
@@ -129,13 +127,13 @@ fn cut(links: &[Link], nodes: &BTreeSet<NodeId>) -> String {
         |link: &Link| groups.iter().any(|group| group.contains(&link.from) && group.contains(&link.to));
     let between: usize = groups.iter().map(|group| group.len() * (nodes.len() - group.len())).sum();
     if groups.len() > 1 && cut.len() == between && !cut.iter().any(inside) {
-        groups.sort_by_key(BTreeSet::len);
+        groups.order_by_key(SmallSet::len);
         return groups.iter().map(names).collect::<Vec<_>>().join(" | ");
     }
     link_by_link(&cut)
 }
 
-fn link_by_link(cut: &BTreeSet<Link>) -> String {
+fn link_by_link(cut: &SmallSet<Link>) -> String {
     const MANY: usize = 8;
     let mut parts: Vec<String> = Vec::new();
     for link in cut {
@@ -170,7 +168,7 @@ mod tests {
 
     use super::*;
 
-    fn nodes() -> BTreeSet<NodeId> {
+    fn nodes() -> SmallSet<NodeId> {
         NodeId::first(5).into_iter().collect()
     }
 

@@ -5,12 +5,11 @@
 //! known to skipped. Every test case names the command that repeats it. Both files also have a test case per
 //! trial.
 
-use std::collections::BTreeMap;
 use std::fmt::Write as _;
 use std::time::Duration;
 
 use quick_junit::{NonSuccessKind, Property, Report, TestCase, TestCaseStatus, TestSuite, XmlString};
-use rashomon_core::{Validity, Verdict};
+use rashomon_core::{SmallMap, Validity, Verdict};
 
 use crate::model::comparison::Comparison;
 use crate::model::trials::{TrialResult, TrialStatus};
@@ -200,7 +199,7 @@ fn class(info: &RunInfo) -> String {
 
 /// A case for each trial. Repeated names get a number, since many tools merge cases with one name.
 fn trials(trials: &[TrialResult], class: &str) -> Vec<TestCase> {
-    let mut counts = BTreeMap::<&str, u32>::new();
+    let mut counts = SmallMap::<&str, u32>::new();
     let mut cases = Vec::new();
     for TrialResult { name, status, summary, duration, command, .. } in trials {
         let count = counts.entry(name).or_default();

@@ -10,7 +10,10 @@ use rashomon_core::{History, Process, Time, Value};
 use super::csv;
 use crate::model::measurement::{Measurement, Window};
 
-const HEAD: [&str; 14] = ["index", "process", "f", "key", "argument", "outcome", "result", "error", "node", "due_ns", "sent_ns", "ended_ns", "window", "final"];
+const HEAD: [&str; 14] = [
+    "index", "process", "f", "key", "argument", "outcome", "result", "error", "node", "due_ns", "sent_ns",
+    "ended_ns", "window", "final",
+];
 
 /// What the folder of a run knows about its operations, beyond its history.
 #[derive(Clone, Copy, Debug)]

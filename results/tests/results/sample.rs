@@ -8,7 +8,7 @@ use std::time::Duration;
 use rashomon_core::switch::{LinkCounts, LinkRule};
 use rashomon_core::{
     Anomaly, Counter, Disruption, Fault, FaultId, FaultKind, History, Impact, Kind, Link, Map, NodeId, Op,
-    Process, Shape, Target, Time, Value, Verdict,
+    Process, Shape, SmallMap, Target, Time, Value, Verdict,
 };
 use rashomon_results::{
     Coverage, Ended, Network, NodeReport, RunVerdict, Schedule, ScheduleEntry, ScheduleEvent, Totals,
@@ -379,7 +379,7 @@ fn verdict(history: &History, injections: &[Injection], stale: Option<(u64, u64,
         Verdict::valid("availability", "the longest silence was 0.61 s, under partition"),
         Verdict::valid("raft invariants", "election safety, log matching and 3 more held on 512 probes"),
     ];
-    let mut coverage: BTreeMap<FaultKind, Coverage> = BTreeMap::new();
+    let mut coverage: SmallMap<FaultKind, Coverage> = SmallMap::new();
     for injection in injections {
         let kind = injection.fault.kind();
         coverage.entry(kind).or_insert_with(|| Coverage::new(kind)).add(&injection.impact);

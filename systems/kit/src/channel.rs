@@ -3,9 +3,10 @@
 //!
 //! Both sides must send something in every heartbeat interval: each message also confirms what has arrived.
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::VecDeque;
 use std::fmt;
 
+use rashomon_core::SmallMap;
 use serde::{Deserialize, Serialize};
 
 /// A message on a channel.
@@ -53,7 +54,7 @@ pub struct Channel<M> {
     newly_confirmed: usize,
     received: u64,
     /// Messages that arrived out of order, by sequence number.
-    early: BTreeMap<u64, M>,
+    early: SmallMap<u64, M>,
 }
 
 impl<M: Clone> Channel<M> {
@@ -72,7 +73,7 @@ impl<M: Clone> Channel<M> {
             round: 0,
             newly_confirmed: 0,
             received: 0,
-            early: BTreeMap::new(),
+            early: SmallMap::new(),
         }
     }
 

@@ -1,8 +1,6 @@
 //! A failure detector: a node counts as dead when its heartbeats stop.
 
-use std::collections::BTreeMap;
-
-use rashomon_core::NodeId;
+use rashomon_core::{NodeId, SmallMap};
 
 /// The nodes that have sent a heartbeat recently.
 ///
@@ -12,13 +10,13 @@ use rashomon_core::NodeId;
 pub struct FailureDetector {
     timeout: u32,
     /// The number of ticks since the last heartbeat of each live node.
-    silence: BTreeMap<NodeId, u32>,
+    silence: SmallMap<NodeId, u32>,
 }
 
 impl FailureDetector {
     /// Creates an empty detector. A node expires after more than `timeout` ticks without a heartbeat.
     pub fn new(timeout: u32) -> FailureDetector {
-        FailureDetector { timeout, silence: BTreeMap::new() }
+        FailureDetector { timeout, silence: SmallMap::new() }
     }
 
     /// Records a heartbeat. Returns true if the node is new or had expired.
@@ -29,7 +27,7 @@ impl FailureDetector {
     /// Counts a tick, and returns the nodes that expire with it.
     pub fn tick(&mut self) -> Vec<NodeId> {
         self.silence.values_mut().for_each(|ticks| *ticks += 1);
-        self.silence.extract_if(.., |_, ticks| *ticks > self.timeout).map(|(node, _)| node).collect()
+        self.silence.take_if(|_, ticks| *ticks > self.timeout).into_iter().map(|(node, _)| node).collect()
     }
 
     /// Whether a node has sent a heartbeat, and has not expired since.

@@ -25,9 +25,7 @@ pub use snapshot::{SharedList, SharedMap, snapshot_after_replay};
 pub use summary::{RecentKeys, brief, few, few_entries};
 pub use timing::{ELECTION_MAX, ELECTION_MIN, HEARTBEAT, Timing};
 
-use std::collections::BTreeMap;
-
-use rashomon_core::{NodeId, Time};
+use rashomon_core::{NodeId, SmallMap, Time};
 
 /// Implements `Display` for newtypes by displaying the inner value.
 #[macro_export]
@@ -85,11 +83,11 @@ pub fn all_equal<T: PartialEq + std::fmt::Debug>(
 /// The exception is a process that dies, which can lose its last probes. The next probe of that node then
 /// reports its restart.
 #[derive(Debug)]
-pub struct Claims<C>(BTreeMap<NodeId, Vec<(Time, C)>>);
+pub struct Claims<C>(SmallMap<NodeId, Vec<(Time, C)>>);
 
 impl<C> Default for Claims<C> {
     fn default() -> Claims<C> {
-        Claims(BTreeMap::new())
+        Claims(SmallMap::new())
     }
 }
 

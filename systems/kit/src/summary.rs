@@ -5,6 +5,7 @@
 use std::collections::{BTreeMap, VecDeque};
 use std::fmt::{self, Display, Write};
 
+use rashomon_core::Gather;
 use serde_json::{Map, Value};
 
 /// Maximum number of items that a summary shows.
@@ -26,7 +27,7 @@ pub fn few(items: impl IntoIterator<Item = impl Display>) -> Value {
 pub fn few_entries(entries: impl IntoIterator<Item = (impl Display, impl Into<Value>)>) -> Value {
     let mut entries = entries.into_iter();
     let mut shown: Map<String, Value> =
-        entries.by_ref().take(MAX_ITEMS).map(|(key, value)| (brief(key), value.into())).collect();
+        entries.by_ref().take(MAX_ITEMS).map(|(key, value)| (brief(key), value.into())).gather();
     shown.extend(remainder(entries).map(|more| ("…".to_owned(), more.into())));
     shown.into()
 }

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::fmt::Display;
 
 use rashomon_core::figure::{Better, Figure, Period, Statistic, Unit};
-use rashomon_core::{Lanes, NodeId, Time};
+use rashomon_core::{Lanes, NodeId, SmallMap, Time};
 use rashomon_kit::remember;
 
 /// The part of the keys that get another owner when a node joins.
@@ -24,14 +24,14 @@ pub(crate) const LOST: Figure =
 /// Times the repair of the parts of a store, such as chunks, whose replicas have versions.
 pub(crate) struct Repairs<Part, Version> {
     copies: usize,
-    replicas: BTreeMap<Part, BTreeMap<NodeId, Version>>,
-    down: BTreeMap<NodeId, Time>,
+    replicas: BTreeMap<Part, SmallMap<NodeId, Version>>,
+    down: SmallMap<NodeId, Time>,
 }
 
 impl<Part: Copy + Ord + Display, Version: Ord> Repairs<Part, Version> {
     /// Each part should have `copies` replicas.
     pub(crate) fn new(copies: usize) -> Self {
-        Repairs { copies, replicas: BTreeMap::new(), down: BTreeMap::new() }
+        Repairs { copies, replicas: BTreeMap::new(), down: SmallMap::new() }
     }
 
     /// Notices the nodes that have died, returned or lost their disks. Call it for every probe. After a wipe,
@@ -44,8 +44,11 @@ impl<Part: Copy + Ord + Display, Version: Ord> Repairs<Part, Version> {
         }
         let mut lost = 0;
         for replicas in self.replicas.values_mut() {
-            let gone =
-                replicas.extract_if(.., |node, _| wiped.contains(node)).map(|(_, version)| version).max();
+            let gone = replicas
+                .take_if(|node, _| wiped.contains(node))
+                .into_iter()
+                .map(|(_, version)| version)
+                .max();
             lost += usize::from(gone.as_ref() > replicas.values().max());
         }
         Some(lost)
@@ -67,13 +70,13 @@ impl<Part: Copy + Ord + Display, Version: Ord> Repairs<Part, Version> {
 
     /// Records that a node has a complete replica in this version.
     pub(crate) fn store(&mut self, part: Part, node: NodeId, version: Version, lanes: &mut Lanes) {
-        remember(&mut self.replicas, part, BTreeMap::new).insert(node, version);
+        remember(&mut self.replicas, part, SmallMap::new).insert(node, version);
         if self.are_enough(&self.replicas[&part]) {
             lanes.time(&SHORT, part, false);
         }
     }
 
-    fn are_enough(&self, replicas: &BTreeMap<NodeId, Version>) -> bool {
+    fn are_enough(&self, replicas: &SmallMap<NodeId, Version>) -> bool {
         let latest = replicas.values().max();
         let running = replicas.iter().filter(|(node, _)| !self.down.contains_key(node));
         running.filter(|(_, version)| Some(*version) == latest).count() >= self.copies

@@ -2,11 +2,11 @@
 //! then repeatedly reads the whole cluster (one *round*), until the cluster reaches the step's goal or time
 //! is up.
 
-use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::collections::{BTreeSet, VecDeque};
 use std::time::Duration;
 
 use rashomon_core::generator::{GeneratorContext, Invocation, Next};
-use rashomon_core::{Kind, Op, Stalls, Time, Value};
+use rashomon_core::{Kind, Op, SmallMap, Stalls, Time, Value};
 use serde_json::json;
 
 use super::round::{Round, Usage};
@@ -55,7 +55,7 @@ pub(super) struct Closing {
     is_short: bool,
     /// For each app, the fewest replicas that still had to start or stop in any round so far: see
     /// [`Round::distance`].
-    closest: BTreeMap<usize, u64>,
+    closest: SmallMap<usize, u64>,
 }
 
 impl Closing {

@@ -1,11 +1,11 @@
 //! Calls that begin sagas, and polls of their outcomes.
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::VecDeque;
 use std::time::Duration;
 
 use rand::RngExt;
 use rashomon_core::generator::{GeneratorContext, Invocation, Next};
-use rashomon_core::{Kind, Op, Time};
+use rashomon_core::{Kind, Op, SmallMap, Time};
 use serde_json::json;
 
 use super::{Cluster, closing, invocation};
@@ -25,7 +25,7 @@ pub(super) struct Sagas {
     /// again.
     unknown: Vec<u64>,
     /// The saga for which each thread has a request in progress, unless the saga will not be polled again.
-    open: BTreeMap<usize, u64>,
+    open: SmallMap<usize, u64>,
     timeout: Duration,
     /// When the sagas that the closing phase waits for are overdue.
     deadline: Option<Time>,

@@ -12,7 +12,7 @@ mod versions;
 use std::collections::{BTreeMap, BTreeSet};
 
 use rashomon_core::generator::Keys;
-use rashomon_core::{Kind, Op, Time};
+use rashomon_core::{Kind, Op, SmallMap, Time};
 
 pub(crate) use queues::Queues;
 pub(crate) use sets::Sets;
@@ -25,7 +25,7 @@ const SPARE_KEYS: usize = 10_000;
 
 /// When the latest operation of each thread began.
 #[derive(Debug, Default)]
-struct Invocations(BTreeMap<usize, Time>);
+struct Invocations(SmallMap<usize, Time>);
 
 impl Invocations {
     /// Handles any event, and returns when its operation began.

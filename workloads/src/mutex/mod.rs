@@ -2,7 +2,6 @@
 
 mod last_acquires;
 
-use std::collections::BTreeMap;
 use std::time::Duration;
 
 use rand::RngExt;
@@ -11,7 +10,7 @@ use rashomon_core::generator::{
     Generator, GeneratorContext, Invocation, Keys, MixOption, Next, WorkloadOption,
 };
 use rashomon_core::rpc::Body;
-use rashomon_core::{Kind, NodeId, Op, Rng, Time, Value};
+use rashomon_core::{Kind, NodeId, Op, Rng, SmallMap, Time, Value};
 use serde_json::json;
 
 use crate::Field;
@@ -40,7 +39,7 @@ pub struct Mutex {
     keys: Keys,
     last_owner: u64,
     /// The lock that each thread holds or waits for.
-    held: BTreeMap<usize, Lock>,
+    held: SmallMap<usize, Lock>,
     has_tokens: bool,
     last: LastAcquires,
 }
@@ -131,7 +130,7 @@ impl Mutex {
 
     fn new(has_tokens: bool) -> Mutex {
         let keys = Keys::of(OPTIONS);
-        Mutex { keys, last_owner: 0, held: BTreeMap::new(), has_tokens, last: LastAcquires::default() }
+        Mutex { keys, last_owner: 0, held: SmallMap::new(), has_tokens, last: LastAcquires::default() }
     }
 
     fn is_taken(&self, key: &str) -> bool {

@@ -5,8 +5,8 @@ use std::sync::Arc;
 
 use hyper::Uri;
 use hyper::header::{CONTENT_TYPE, HeaderName, HeaderValue};
-use rashomon_core::Value;
 use rashomon_core::rpc::RequestExample;
+use rashomon_core::{SmallMap, Value};
 use rashomon_user_text::fields::{Field, NODE_PLACEHOLDERS, ProgramError, Table};
 use rashomon_user_text::{JsonTemplate, Template};
 
@@ -48,7 +48,7 @@ pub(crate) struct HttpClient {
     /// Whether a redirect or a client error can be a success.
     pub(crate) any_status: bool,
     /// The requests, by type.
-    pub(crate) requests: BTreeMap<String, HttpRequest>,
+    pub(crate) requests: SmallMap<String, HttpRequest>,
     /// Whether clients send the request `login` by themselves.
     logs_in: bool,
     /// Whether replies have versions, which a `cas` then sends.
@@ -76,7 +76,7 @@ pub(crate) struct HttpRequest {
     /// The schema of the request and its reply.
     pub(super) known: RequestType,
     /// Where each field of the reply is found.
-    pub(super) fields: BTreeMap<String, Selector>,
+    pub(super) fields: SmallMap<String, Selector>,
     /// Where the reply has the version of a register.
     pub(super) version: Option<VersionPlace>,
     /// The location in the file, for error messages.
@@ -138,7 +138,7 @@ impl HttpClient {
             known.fields.extend(token.map(str::to_owned));
             Ok((field.name.clone(), HttpRequest::read(&field, &known, headers.clone())?))
         };
-        let mut requests: BTreeMap<String, HttpRequest> = table.rest().map(read).collect::<Result<_, _>>()?;
+        let mut requests: SmallMap<String, HttpRequest> = table.rest().map(read).collect::<Result<_, _>>()?;
         if let Some((name, _)) = requests.iter().find(|(_, request)| request.port.is_some() && !is_probed) {
             return Err(field.error(format!("`{name}` has a `port`, so this needs {{{HTTP_PORT}}}")));
         }
@@ -235,7 +235,7 @@ impl HttpRequest {
                 .collect()
         };
         let (expect, eventually) = (conditions("expect")?, conditions("eventually")?);
-        let mut fields = BTreeMap::new();
+        let mut fields = SmallMap::new();
         for reply in &known.reply_fields {
             if let Some(field) = table.take_other(reply) {
                 fields.insert(reply.clone(), Selector::read(&field, &field.text()?)?);

@@ -10,6 +10,7 @@ use std::time::SystemTime;
 use cookie_store::{CookieExpiration, CookieStore, RawCookie};
 use hyper::header::{COOKIE, HeaderValue, SET_COOKIE};
 use hyper::{HeaderMap, Request};
+use rashomon_core::OrderBy;
 use url::Url;
 
 const MAX_COOKIES: usize = 50;
@@ -46,7 +47,7 @@ impl Cookies {
     /// The names and values for a request for `path`. Cookies with longer paths come first.
     pub(super) fn matching(&self, path: &str) -> Vec<(&str, &str)> {
         let mut cookies = self.0.matches(&url(path));
-        cookies.sort_by_key(|&cookie| (Reverse(cookie.path.len()), cookie.name()));
+        cookies.order_by_key(|&cookie| (Reverse(cookie.path.len()), cookie.name()));
         cookies.into_iter().map(|cookie| cookie.name_value()).collect()
     }
 

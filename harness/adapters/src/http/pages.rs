@@ -3,15 +3,14 @@
 //! Many servers answer `GET /` with a redirect or a 404, and still show that they work. A redirect rarely
 //! needs another service, so it is followed as long as it stays within the project.
 
-use std::collections::BTreeMap;
 use std::net::SocketAddrV4;
 use std::sync::LazyLock;
 
 use hyper::header::{HOST, HeaderValue, LOCATION};
 use hyper::{HeaderMap, Request, StatusCode, Uri};
-use rashomon_core::Value;
 use rashomon_core::client::Attempt;
 use rashomon_core::rpc::Body;
+use rashomon_core::{SmallMap, Value};
 use regex_lite::Regex;
 use serde::{Deserialize, Serialize};
 
@@ -104,7 +103,7 @@ fn without_query(url: &str) -> &str {
 /// How each node has answered each type of request before the first fault.
 #[derive(Debug, Default)]
 pub(crate) struct UsualPages {
-    by_request: BTreeMap<(String, String), UsualPage>,
+    by_request: SmallMap<(String, String), UsualPage>,
     /// Whether the faults have begun. From then on the usual pages no longer change, so that an error page
     /// with status 200 cannot become the usual page.
     pub(crate) is_fixed: bool,

@@ -1,8 +1,6 @@
 //! The topologies of the broadcast workload, which tell each node who its neighbours are.
 
-use std::collections::BTreeMap;
-
-use rashomon_core::NodeId;
+use rashomon_core::{NodeId, SmallMap};
 
 /// How nodes are connected.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -30,7 +28,7 @@ impl Topology {
     ];
 
     /// The neighbours of each node.
-    pub fn neighbours(self, nodes: &[NodeId]) -> BTreeMap<NodeId, Vec<NodeId>> {
+    pub fn neighbours(self, nodes: &[NodeId]) -> SmallMap<NodeId, Vec<NodeId>> {
         let side = (1..=nodes.len()).find(|side| side * side >= nodes.len()).unwrap_or(1);
         let are_neighbours = |one: usize, other: usize| {
             let low = one.min(other);

@@ -1,8 +1,8 @@
 //! The table `[client.postgres]`.
 
-use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use rashomon_core::SmallMap;
 use rashomon_core::rpc::{Body, RequestExample};
 use rashomon_user_text::Template;
 use rashomon_user_text::fields::{Field, ProgramError, Table};
@@ -24,7 +24,7 @@ pub(crate) struct PostgresClient {
     pub(crate) user: String,
     pub(crate) database: String,
     /// The requests, by type.
-    pub(crate) requests: BTreeMap<String, PostgresRequest>,
+    pub(crate) requests: SmallMap<String, PostgresRequest>,
 }
 
 /// The SQL for one type of request.
@@ -40,7 +40,7 @@ pub(crate) enum PostgresRequest {
 #[derive(Clone, Debug)]
 pub(crate) struct Transaction {
     /// By the name of each micro-op, its statement and its location in the file.
-    pub(super) steps: BTreeMap<String, (Template, String)>,
+    pub(super) steps: SmallMap<String, (Template, String)>,
     /// What a read returns.
     pub(super) shape: Shape,
 }
@@ -82,7 +82,7 @@ impl PostgresRequest {
     fn read(field: &Field, known: &RequestType) -> Result<PostgresRequest, ProgramError> {
         if field.name == "txn" && !known.is_open {
             let step = |op: Field| Ok((op.name.clone(), (op.template(&["key", "value"])?, op.place())));
-            let steps: BTreeMap<_, _> = field.table("`txn`")?.rest().map(step).collect::<Result<_, _>>()?;
+            let steps: SmallMap<_, _> = field.table("`txn`")?.rest().map(step).collect::<Result<_, _>>()?;
             // With `w`, the same read may have to return the value of a register.
             let shape = if steps.contains_key("w") { Shape::Value } else { Shape::List };
             return Ok(PostgresRequest::Transaction(Transaction { steps, shape }));

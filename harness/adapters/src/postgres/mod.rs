@@ -158,7 +158,8 @@ impl Postgres {
             return Ok(error.without_effect());
         }
         for micro_op in &mut micro_ops {
-            let Some((name, (sql, place))) = micro_op[0].as_str().and_then(|name| steps.get_key_value(name))
+            let Some((name, (sql, place))) =
+                micro_op[0].as_str().and_then(|name| Some((name, steps.get(name)?)))
             else {
                 return Err(format!("the system file has no micro-op {}", micro_op[0]).into());
             };

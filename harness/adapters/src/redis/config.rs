@@ -1,10 +1,9 @@
 //! The table `[client.redis]`.
 
-use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use rashomon_core::Value;
 use rashomon_core::rpc::RequestExample;
+use rashomon_core::{SmallMap, Value};
 use rashomon_user_text::Template;
 use rashomon_user_text::fields::{Field, ProgramError, Table};
 
@@ -25,7 +24,7 @@ pub(crate) struct RedisClient {
     /// Additional error prefixes that mean a definite failure.
     pub(crate) fail: Vec<String>,
     /// The requests, by type.
-    pub(crate) requests: BTreeMap<String, RedisRequest>,
+    pub(crate) requests: SmallMap<String, RedisRequest>,
 }
 
 /// How a request of one type is expressed as a command of Redis.

@@ -1,12 +1,11 @@
 //! `rashomon explore`: tests real processes with one seed after another, until the time budget is used up.
 
-use std::collections::BTreeSet;
 use std::ops::ControlFlow;
 use std::sync::Mutex;
 
 use clap::Args;
-use rashomon_core::FaultKind;
 use rashomon_core::shell::quoted;
+use rashomon_core::{FaultKind, SmallSet};
 use rashomon_plan::draw::describe;
 use rashomon_plan::{Environment, Mode, Plan, Values};
 use rashomon_results::{CommandLine, SearchSpace, Shard, Suite, counted};
@@ -299,7 +298,7 @@ fn conclude(
     // If the search found nothing, the user needs to know how much it has tested. A grid shows that too.
     if !suite.has_several_systems() && (examples.is_empty() || output.prints_each_run()) {
         outln!();
-        let kinds: BTreeSet<_> = suite.cases.iter().flat_map(|case| &case.faults.effective).collect();
+        let kinds: SmallSet<_> = suite.cases.iter().flat_map(|case| &case.faults.effective).collect();
         let kinds: Vec<&str> = kinds.into_iter().map(FaultKind::name).collect();
         print_paragraph(
             "faults  ",

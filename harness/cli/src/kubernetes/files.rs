@@ -5,6 +5,7 @@ use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 use std::{fs, io};
 
+use rashomon_core::OrderBy;
 use rashomon_system_file::{Sources, relative};
 
 use crate::exit::CommandError;
@@ -50,7 +51,7 @@ impl Files {
     pub(super) fn add_sources(&mut self, sources: &Sources, starts_nodes: bool) {
         self.system_folder.clone_from(&sources.folder);
         let mut names: Vec<&PathBuf> = sources.files.keys().chain(sources.omitted.keys()).collect();
-        names.sort_by_key(|name| !sources.named.contains(*name));
+        names.order_by_key(|name| !sources.named.contains(*name));
         let mut missing = Vec::new();
         for name in names {
             let (path, is_named) = (sources.folder.join(name), sources.named.contains(name));

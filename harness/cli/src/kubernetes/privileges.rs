@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use rashomon_core::{FabricKind, FaultKind, Need};
+use rashomon_core::{FabricKind, FaultKind, Need, SmallSet};
 use rashomon_plan::{Demands, Environment};
 use rashomon_system_file::{Launch, Program};
 use serde_json::{Value, json};
@@ -90,7 +90,7 @@ impl Privileges {
 pub(super) type Rule = (&'static str, &'static str, &'static [&'static str]);
 
 /// The rules for testing `pods` under these faults.
-pub(super) fn rules(kinds: &BTreeSet<FaultKind>) -> BTreeSet<Rule> {
+pub(super) fn rules(kinds: &SmallSet<FaultKind>) -> BTreeSet<Rule> {
     const ROLL: &[&str] = &["get", "patch"];
     // A Role reaches no other namespace than its own.
     const ALWAYS: [Rule; 5] = [

@@ -1,11 +1,12 @@
 //! From the command line to what the pods must run.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::path::Path;
 use std::time::Duration;
 
 use clap::Args;
 use clap::parser::ValueSource;
+use rashomon_core::{SmallMap, SmallSet};
 use rashomon_plan::registry::split_variant;
 use rashomon_plan::{Demands, Environment, Mode, PlanError, Request};
 use rashomon_results::Baseline;
@@ -77,7 +78,7 @@ pub(crate) struct Task<'a> {
     pub(super) variables: BTreeMap<String, String>,
     pub(super) privileges: Privileges,
     /// The rules of the Role to create. Empty if none is needed.
-    pub(super) rules: BTreeSet<Rule>,
+    pub(super) rules: SmallSet<Rule>,
 }
 
 impl Task<'_> {
@@ -161,7 +162,7 @@ impl<'a> System<'a> {
                 return Ok(System {
                     argument,
                     request: None,
-                    demands: Demands { fields, kinds: BTreeSet::new() },
+                    demands: Demands { fields, kinds: SmallSet::new() },
                 });
             }
             let request = plan::read(flags, replay, environment, Mode::Test)?;
@@ -208,7 +209,7 @@ fn check(program: Option<&Program>, shards: u16, runs: u64) -> Result<(), String
 #[derive(Default)]
 struct Paths {
     /// By the ids of their flags.
-    flags: BTreeMap<&'static str, String>,
+    flags: SmallMap<&'static str, String>,
     /// The system files, by their arguments on this machine.
     systems: BTreeMap<String, String>,
 }

@@ -1,11 +1,9 @@
 //! Counters for the effects of a fault.
 
-use std::collections::BTreeMap;
-
 use serde::{Deserialize, Serialize};
 
 use super::FaultKind;
-use crate::{NodeId, Time};
+use crate::{NodeId, SmallMap, Time};
 
 /// One kind of effect that faults have.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
@@ -80,7 +78,7 @@ impl Counter {
 /// The values of counters. Zero values are not stored.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(transparent)]
-pub struct Counts(BTreeMap<Counter, u64>);
+pub struct Counts(SmallMap<Counter, u64>);
 
 impl Counts {
     /// The value of a counter.

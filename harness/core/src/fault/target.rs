@@ -6,14 +6,13 @@
 //! share  = "one" | number | "minority" | "majority" | "all"
 //! ```
 
-use std::collections::BTreeSet;
 use std::fmt;
 use std::str::FromStr;
 
 use serde::{Deserialize, Deserializer, Serialize, Serializer, de};
 use serde_json::json;
 
-use crate::{Link, NodeId, ParseError, Roles, Value, unknown};
+use crate::{Link, NodeId, ParseError, Roles, SmallSet, Value, unknown};
 
 /// Which nodes a fault targets.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -128,7 +127,7 @@ impl Target {
         };
         let nodes: Option<Vec<Vec<NodeId>>> = parts.iter().map(ids).collect();
         let Some(mut nodes) = nodes.map(|nodes| nodes.concat()) else { return Target::List(parts) };
-        let mut seen = BTreeSet::new();
+        let mut seen = SmallSet::new();
         nodes.retain(|node| seen.insert(*node));
         Target::Nodes(nodes)
     }

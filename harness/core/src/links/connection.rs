@@ -3,13 +3,14 @@
 //! A connection is identified by the epochs of its two ends. Epochs only grow, and a connection closes only
 //! when one of them does. So a packet of an earlier connection is never mistaken for a current one.
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::VecDeque;
 use std::time::Duration;
 
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
 use super::packet::{Epoch, Header, Packet, Payload, Segment, split};
+use crate::SmallMap;
 
 /// The interval of delayed acknowledgements, and of attempts to connect.
 pub(super) const TICK: Duration = Duration::from_millis(50);
@@ -226,7 +227,7 @@ struct Receiver<M> {
     /// The number of the first missing segment.
     next: u64,
     /// The segments after a gap. The sender's window bounds them.
-    early: BTreeMap<u64, Segment<M>>,
+    early: SmallMap<u64, Segment<M>>,
     /// The beginning of the JSON of a large message.
     partial: String,
     /// Number of segments that arrived since the last packet to the peer.
@@ -235,7 +236,7 @@ struct Receiver<M> {
 
 impl<M: DeserializeOwned> Receiver<M> {
     fn new() -> Self {
-        Receiver { next: 0, early: BTreeMap::new(), partial: String::new(), unacknowledged: 0 }
+        Receiver { next: 0, early: SmallMap::new(), partial: String::new(), unacknowledged: 0 }
     }
 
     fn receive(&mut self, number: u64, segment: Segment<M>, deliveries: &mut Vec<Delivery<M>>) {

@@ -1,12 +1,11 @@
 //! A node that carries the messages of another node over connections.
 
-use std::collections::BTreeMap;
 use std::fmt::{self, Debug};
 use std::marker::PhantomData;
 
 use super::connection::{Connection, Delivery, TICK};
 use super::packet::Packet;
-use crate::{Context, Effect, Node, NodeId, Protocol, Setup, Ticket, Value};
+use crate::{Context, Effect, Node, NodeId, Protocol, Setup, SmallMap, Ticket, Value};
 
 /// The protocol `P`, as a world sees it if its links are connections.
 pub(crate) struct OverConnections<P>(PhantomData<P>);
@@ -43,7 +42,7 @@ type Cx<'a, P> = Context<'a, OverConnections<P>>;
 
 pub(crate) struct ConnectedNode<P: Protocol> {
     inner: Box<dyn Node<P>>,
-    connections: BTreeMap<NodeId, Connection<P::Message>>,
+    connections: SmallMap<NodeId, Connection<P::Message>>,
     is_tick_set: bool,
 }
 

@@ -6,7 +6,7 @@
 use std::collections::BTreeMap;
 
 use super::{Breakpoint, CallEvent, MessagePoint, MessageRole, Point};
-use crate::{FaultId, FaultKind, Link, NodeId, Roles, Time, TraceEvent, is_transport};
+use crate::{FaultId, FaultKind, Link, NodeId, Roles, SmallMap, Time, TraceEvent, is_transport};
 
 /// Maximum number of held messages. Further ones are dropped, as by a full socket buffer.
 const MAX_HELD: usize = 4096;
@@ -69,7 +69,7 @@ pub struct MessageTrap<T> {
     seen: BTreeMap<MessagePoint, u64>,
     hold: Option<Hold<T>>,
     /// The last incarnation of each node that was killed at a message. Its messages may still be on the way.
-    killed: BTreeMap<NodeId, u32>,
+    killed: SmallMap<NodeId, u32>,
 }
 
 #[derive(Debug)]
@@ -91,7 +91,7 @@ impl<T> MessageTrap<T> {
             armed: ArmedPoints::default(),
             seen: BTreeMap::new(),
             hold: None,
-            killed: BTreeMap::new(),
+            killed: SmallMap::new(),
         }
     }
 

@@ -1,11 +1,12 @@
 //! The operations that only some worlds support. [`World`] has an accessor for each trait.
 
-use std::collections::BTreeMap;
 use std::sync::atomic::AtomicBool;
 use std::time::Duration;
 
 use super::{TestCommand, TestFailure, Usage, World, WorldError};
-use crate::{AnyProbe, Breakpoint, FaultId, FaultKind, Link, NodeId, Point, SilentConnection, Time};
+use crate::{
+    AnyProbe, Breakpoint, FaultId, FaultKind, Link, NodeId, Point, SilentConnection, SmallMap, Time,
+};
 
 /// Keeps the clients going while the world does something that takes real time, such as killing a process.
 pub trait Background {
@@ -144,7 +145,7 @@ pub trait Instrumentation {
 /// Looks inside the nodes, which is possible when they are simulated.
 pub trait Inspection {
     /// The [status](crate::Node::status) of every running node that reports a status.
-    fn status(&self) -> BTreeMap<NodeId, AnyProbe>;
+    fn status(&self) -> SmallMap<NodeId, AnyProbe>;
 
     /// The oldest request that a running node has not answered: when and where it arrived, and its text.
     fn oldest_unanswered(&self) -> Option<(Time, NodeId, String)>;

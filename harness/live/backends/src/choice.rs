@@ -1,9 +1,8 @@
 //! Chooses the backend of each node.
 
-use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use rashomon_core::NodeId;
+use rashomon_core::{NodeId, SmallMap, SmallSet};
 use rashomon_process::machine::Machine;
 use rashomon_process::notice::Notices;
 use rashomon_sandbox::command::Task;
@@ -41,9 +40,9 @@ impl Kind {
 #[derive(Debug)]
 pub struct Backends {
     config: Arc<Config>,
-    chosen: BTreeMap<NodeId, Kind>,
+    chosen: SmallMap<NodeId, Kind>,
     /// The backends that take part in the run.
-    used: BTreeSet<Kind>,
+    used: SmallSet<Kind>,
     reference: ReferenceNodes,
     /// Also has what only programs have, such as crash points. In a reference system it has no node.
     pub programs: Programs,
@@ -59,7 +58,7 @@ impl Backends {
         clients: &Arc<Machine>,
         notices: &Notices,
     ) -> Backends {
-        let chosen: BTreeMap<NodeId, Kind> = nodes.iter().map(|node| (node.id, Kind::of(node))).collect();
+        let chosen: SmallMap<NodeId, Kind> = nodes.iter().map(|node| (node.id, Kind::of(node))).collect();
         let of_kind = |kind: Kind| nodes.iter().filter(move |node| Kind::of(node) == kind);
         // Even a program whose nodes all run elsewhere has files, commands and secrets on this machine.
         let local = if config.program.is_some() { Kind::Program } else { Kind::Reference };

@@ -1,8 +1,6 @@
 //! The effects of operational faults, which are counted while the faults last.
 
-use std::collections::BTreeMap;
-
-use rashomon_core::{Counter, FaultId, FaultKind, HeldCall, Impact, NodeId, WorldError};
+use rashomon_core::{Counter, FaultId, FaultKind, HeldCall, Impact, NodeId, SmallMap, WorldError};
 
 /// Maximum number of held calls that are kept for one fault. The oldest are dropped first.
 const MAX_HELD: usize = 10_000;
@@ -10,9 +8,9 @@ const MAX_HELD: usize = 10_000;
 /// The impact so far of each active operational fault. Effects of any other fault are ignored.
 #[derive(Debug, Default)]
 pub struct Impacts {
-    active: BTreeMap<FaultId, Impact>,
+    active: SmallMap<FaultId, Impact>,
     /// For each kind of fault that could not be injected, the first such node and the cause.
-    failures: BTreeMap<FaultKind, (NodeId, String)>,
+    failures: SmallMap<FaultKind, (NodeId, String)>,
 }
 
 impl Impacts {

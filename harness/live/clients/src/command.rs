@@ -4,7 +4,6 @@
 //! that it has served, until that client ends. Only then does it pass to another client, which saves a start.
 //! A copy that has only refused requests belongs to no client, so the followers of a leader need few copies.
 
-use std::collections::BTreeMap;
 use std::os::unix::process::ExitStatusExt;
 use std::path::{Path, PathBuf};
 use std::pin::pin;
@@ -17,7 +16,7 @@ use rashomon_adapters::json_lines::{self, Input};
 use rashomon_adapters::{SharedState, StreamError, TimeLeft, within};
 use rashomon_core::client::Attempt;
 use rashomon_core::rpc::{Body, ErrorCode, Meaning, RpcError};
-use rashomon_core::{Time, Value};
+use rashomon_core::{SmallMap, Time, Value};
 use rashomon_linux::tree;
 use rashomon_net::pipes::Pipes;
 use rashomon_process::activity::Activity;
@@ -88,7 +87,7 @@ pub(crate) struct CommandClient {
 #[derive(Debug, Default)]
 struct Processes {
     /// The copy of each client, by its `session`.
-    owned: BTreeMap<u64, Process>,
+    owned: SmallMap<u64, Process>,
     /// The copies that belong to no client.
     idle: Vec<Process>,
     /// Processes that did not reply in time, the oldest first. Each has its request's id, and the time since

@@ -1,6 +1,5 @@
 //! Runs the calls of all clients, each as a task.
 
-use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddrV4;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, OnceLock, PoisonError};
@@ -11,7 +10,9 @@ use rashomon_adapters::{
 };
 use rashomon_core::client::{Attempt, Attempts, Outcome, Policy, Step};
 use rashomon_core::rpc::{Body, ErrorCode, RpcError};
-use rashomon_core::{ActiveClock, Call, ClientConnection, Exchange, NodeId, Reason, Time};
+use rashomon_core::{
+    ActiveClock, Call, ClientConnection, Exchange, NodeId, Reason, SmallMap, SmallSet, Time,
+};
 use rashomon_net::fabric::Connector;
 use rashomon_net::pipes::Pipes;
 use rashomon_net::presence::Presence;
@@ -185,9 +186,9 @@ struct Shared {
     exchanges: Exchanges,
     clock: Clock,
     active_clock: ActiveClock,
-    servers: BTreeMap<NodeId, Mutex<Arc<AnyServer>>>,
+    servers: SmallMap<NodeId, Mutex<Arc<AnyServer>>>,
     connector: Connector,
-    presence: Arc<BTreeMap<NodeId, Presence>>,
+    presence: Arc<SmallMap<NodeId, Presence>>,
     requests: AtomicU64,
     /// Whether a call may have more than one attempt.
     retries: bool,
@@ -201,9 +202,9 @@ impl ClientPool {
         runtime: &Handle,
         policy: Policy,
         clock: Clock,
-        servers: BTreeMap<NodeId, AnyServer>,
+        servers: SmallMap<NodeId, AnyServer>,
         connector: Connector,
-        presence: Arc<BTreeMap<NodeId, Presence>>,
+        presence: Arc<SmallMap<NodeId, Presence>>,
         notices: Notices,
     ) -> ClientPool {
         let requests = AtomicU64::new(0);
@@ -330,7 +331,7 @@ impl Shared {
         mut body: Body,
         connection: ClientConnection,
     ) {
-        let mut extended = BTreeSet::new();
+        let mut extended = SmallSet::new();
         let mut is_first = true;
         let mut hidden_error = None;
         let mut outcome = loop {

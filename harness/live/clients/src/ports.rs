@@ -1,14 +1,13 @@
 //! Sends each request to its own port of a node, if the system file gives it one.
 
-use std::collections::BTreeMap;
-
 use rashomon_adapters::{Endpoint, NewSocket, PendingAttempt, TimeLeft};
+use rashomon_core::SmallMap;
 use rashomon_core::rpc::Body;
 
 #[derive(Debug)]
 pub(super) struct Ports {
     /// The endpoints of the types of request that have a `port`.
-    pub(super) by_request: BTreeMap<String, Box<dyn Endpoint>>,
+    pub(super) by_request: SmallMap<String, Box<dyn Endpoint>>,
     pub(super) default: Box<dyn Endpoint>,
 }
 

@@ -1,12 +1,12 @@
 //! Gives the machines their [shared ports](rashomon_system_file::shared_ports) of localhost, and explains a
 //! start that fails because a port is not shared.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::net::{Ipv4Addr, SocketAddr};
 use std::time::{Duration, Instant};
 use std::{fs, io};
 
-use rashomon_core::{Link, NodeId};
+use rashomon_core::{Link, NodeId, SmallMap, SmallSet};
 use rashomon_linux::refusals::Refusals;
 use rashomon_linux::{nftables, tun};
 use rashomon_process::logging::OrLog;
@@ -24,7 +24,7 @@ const MAX_HINTS: usize = 3;
 /// What the machines do with their localhost, until the warm-up ends.
 #[derive(Debug, Default)]
 pub(crate) struct Localhosts {
-    machines: BTreeMap<NodeId, Localhost>,
+    machines: SmallMap<NodeId, Localhost>,
     next_look: Option<Instant>,
     /// Why the kernel shares no ports, if it has refused to.
     error: Option<String>,
@@ -36,9 +36,9 @@ struct Localhost {
     /// `None` after the warm-up, and without the privilege.
     refusals: Option<Refusals>,
     /// The addresses of localhost at which a program of this machine has found no listener.
-    tried: BTreeSet<SocketAddr>,
+    tried: SmallSet<SocketAddr>,
     /// The addresses at which its programs have listened.
-    bound: BTreeSet<SocketAddr>,
+    bound: SmallSet<SocketAddr>,
 }
 
 impl Localhost {
@@ -115,7 +115,7 @@ impl Localhosts {
     /// reached.
     pub(crate) fn hints(&self, connections: &[(Link, u16)]) -> Vec<String> {
         let machines = &self.machines;
-        let mut hints = BTreeMap::new();
+        let mut hints = SmallMap::new();
         for (&from, localhost) in machines {
             for address in localhost.tried.iter().filter(|address| !localhost.has_port(address.port())) {
                 let port = address.port();
@@ -182,7 +182,7 @@ mod tests {
         // The node has opened port 1 itself later, has reached port 2 by its address, and nothing has port 4.
         let caller = Localhost { tried: at(&[1, 2, 3, 4]), bound: at(&[1]), ..Localhost::default() };
         let server = Localhost { bound: at(&[1, 2, 3]), ..Localhost::default() };
-        let machines = BTreeMap::from([(from, caller), (to, server)]);
+        let machines = SmallMap::from([(from, caller), (to, server)]);
         let hints = Localhosts { machines, ..Localhosts::default() }.hints(&[(Link { from, to }, 2)]);
         let [hint] = &hints[..] else { panic!("{hints:?}") };
         assert!(hint.starts_with("n1 tried 127.0.0.1:3, but that port is open only on n2,"), "{hint}");

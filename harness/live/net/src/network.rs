@@ -1,12 +1,11 @@
 //! The network of a live run: its fabric, and what the programs on it need besides packets.
 
-use std::collections::BTreeMap;
 use std::io;
 use std::path::Path;
 use std::sync::Arc;
 
 use rashomon_core::switch::LinkRule;
-use rashomon_core::{Breakpoint, FabricKind, FaultId, Link, NodeId, Point, Time, WorldError};
+use rashomon_core::{Breakpoint, FabricKind, FaultId, Link, NodeId, Point, SmallMap, Time, WorldError};
 use rashomon_process::doing;
 use rashomon_process::job::Job;
 use rashomon_process::logging::OrLog;
@@ -25,7 +24,7 @@ pub struct Network {
     kind: FabricKind,
     /// Carries the messages.
     pub fabric: Fabric,
-    presence: Arc<BTreeMap<NodeId, Presence>>,
+    presence: Arc<SmallMap<NodeId, Presence>>,
     /// Whether programs talk to each other directly, so that their packets do not pass the fabric.
     is_bypassed: bool,
     localhosts: Localhosts,
@@ -37,7 +36,7 @@ pub struct Network {
 #[derive(Debug)]
 pub struct Machines {
     /// One for each node.
-    pub nodes: BTreeMap<NodeId, Machine>,
+    pub nodes: SmallMap<NodeId, Machine>,
     /// The machine of all clients.
     pub clients: Arc<Machine>,
 }
@@ -116,7 +115,7 @@ impl Network {
     }
 
     /// The [presence](Self::presence) of all nodes, which the clients update too.
-    pub fn presences(&self) -> &Arc<BTreeMap<NodeId, Presence>> {
+    pub fn presences(&self) -> &Arc<SmallMap<NodeId, Presence>> {
         &self.presence
     }
 

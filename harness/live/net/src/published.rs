@@ -3,12 +3,12 @@
 //! Like Docker's proxy, the forwarder first accepts a connection, and resets it if the node then refuses the
 //! connection.
 
-use std::collections::BTreeMap;
 use std::io;
 use std::net::{Ipv4Addr, SocketAddrV4};
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
+use rashomon_core::SmallMap;
 use rashomon_process::job::Job;
 use rashomon_process::logging::OrLog;
 use rashomon_process::machine::Machine;
@@ -25,7 +25,7 @@ pub(crate) fn forward_ports<'a>(
     nodes: impl Iterator<Item = NodeContext<'a>>,
     clients: &Machine,
 ) -> io::Result<Option<Job>> {
-    let mut ports = BTreeMap::new();
+    let mut ports = SmallMap::new();
     for context in nodes {
         for (outside, port) in context.published_ports() {
             ports.entry(outside).or_insert(SocketAddrV4::new(context.addresses[&context.node], port));

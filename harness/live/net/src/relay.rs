@@ -4,12 +4,11 @@
 //! j. A message that the switch lets through goes on to node j from R(j,i), as if it came from node i. The
 //! nodes do not notice. Clients connect to the nodes directly.
 
-use std::collections::BTreeMap;
 use std::io;
 use std::net::{SocketAddr, SocketAddrV4, UdpSocket};
 
 use mio::Interest;
-use rashomon_core::{Link, NodeId};
+use rashomon_core::{Link, NodeId, SmallMap};
 use rashomon_process::frame::RECEIVE_BUFFER;
 use rashomon_process::logging::OrLog;
 use rashomon_process::poller::Poller;
@@ -33,7 +32,7 @@ struct Port {
 #[derive(Debug)]
 pub(crate) struct Relay {
     ports: Vec<Port>,
-    index: BTreeMap<Link, usize>,
+    index: SmallMap<Link, usize>,
 }
 
 impl Relay {

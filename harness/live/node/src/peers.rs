@@ -1,11 +1,10 @@
 //! Sends and receives the messages of other nodes.
 
-use std::collections::BTreeMap;
 use std::io;
 use std::net::{SocketAddrV4, UdpSocket};
 
 use mio::Interest;
-use rashomon_core::{NodeId, RunId};
+use rashomon_core::{NodeId, RunId, SmallMap};
 use rashomon_process::config::NodeConfig;
 use rashomon_process::control::NodeCounters;
 use rashomon_process::frame::{self, Header, RECEIVE_BUFFER};
@@ -32,7 +31,7 @@ pub(super) struct Peers {
     me: NodeId,
     incarnation: u32,
     links: Vec<Peer>,
-    index: BTreeMap<NodeId, usize>,
+    index: SmallMap<NodeId, usize>,
     first_token: u64,
     buffer: Vec<u8>,
 }

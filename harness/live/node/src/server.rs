@@ -5,9 +5,9 @@ use std::io::{self, Read, Write};
 use std::net::{SocketAddrV4, TcpListener, TcpStream};
 
 use mio::Interest;
-use rashomon_core::Ticket;
 use rashomon_core::erased::{AnyValue, RequestParser};
 use rashomon_core::rpc::{Body, ErrorCode, RpcError};
+use rashomon_core::{SmallMap, Ticket};
 use rashomon_process::poller::Poller;
 use serde::Serialize;
 
@@ -49,7 +49,7 @@ pub(super) struct RequestLine {
 #[derive(Debug)]
 pub(super) struct Server {
     listener: TcpListener,
-    connections: BTreeMap<u64, Connection>,
+    connections: SmallMap<u64, Connection>,
     next_token: u64,
     /// The connection and the `msg_id` of each request that is not answered yet.
     tickets: BTreeMap<Ticket, (u64, Option<u64>)>,
@@ -76,7 +76,7 @@ impl Server {
         poller.add(&listener, token, Interest::READABLE).map_err(doing("waiting for clients"))?;
         Ok(Server {
             listener,
-            connections: BTreeMap::new(),
+            connections: SmallMap::new(),
             next_token: token + 1,
             tickets: BTreeMap::new(),
             next_ticket: 1,

@@ -1,11 +1,10 @@
 //! Runs the `start`, `confirm` and `heal` commands of custom faults.
 
-use std::collections::BTreeMap;
 use std::path::PathBuf;
 use std::sync::Arc;
 
 use rashomon_backends::{Backends, Config, Impacts, Node, Nodes, POLL};
-use rashomon_core::{Counter, FaultId, FaultKind, NodeId, WorldError};
+use rashomon_core::{Counter, FaultId, FaultKind, NodeId, SmallMap, WorldError};
 use rashomon_process::doing;
 use rashomon_process::job::{Job, JobResult};
 use rashomon_process::logging::OrLog;
@@ -24,7 +23,7 @@ pub(crate) struct CustomFaults {
     failures: Vec<String>,
     /// For each custom fault, whether its `start` command has ever succeeded. A fault has no entry until its
     /// `start` has succeeded, or has failed without interference from another fault.
-    has_succeeded: BTreeMap<FaultKind, bool>,
+    has_succeeded: SmallMap<FaultKind, bool>,
 }
 
 /// A custom fault at one node.
@@ -52,7 +51,7 @@ enum Stage {
 impl CustomFaults {
     pub(crate) fn new(config: &Arc<Config>) -> CustomFaults {
         let config = Arc::clone(config);
-        CustomFaults { config, active: Vec::new(), failures: Vec::new(), has_succeeded: BTreeMap::new() }
+        CustomFaults { config, active: Vec::new(), failures: Vec::new(), has_succeeded: SmallMap::new() }
     }
 
     pub(crate) fn is_busy(&self) -> bool {

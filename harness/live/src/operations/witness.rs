@@ -3,13 +3,12 @@
 //! Its command may succeed and do nothing: a selector matches no pod, or a process ignores a signal. So the
 //! fault counts only if a container ended, or if requests or health checks failed more often than usual.
 
-use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use rashomon_backends::{Backends, Node, Nodes};
-use rashomon_core::{Disruption, FaultId, FaultRecord, NodeId};
+use rashomon_core::{Disruption, FaultId, FaultRecord, NodeId, SmallMap};
 use rashomon_net::Network;
 use rashomon_net::presence::Attempts;
 use rashomon_process::job::{Job, pause};
@@ -22,14 +21,14 @@ const CHECK_INTERVAL: Duration = Duration::from_millis(200);
 #[derive(Debug, Default)]
 pub(crate) struct Witnesses {
     /// The attempts at each node before the first fault.
-    baseline: BTreeMap<NodeId, Attempts>,
-    active: BTreeMap<FaultId, Witness>,
+    baseline: SmallMap<NodeId, Attempts>,
+    active: SmallMap<FaultId, Witness>,
 }
 
 #[derive(Debug, Default)]
 struct Witness {
     /// The attempts at each node when the fault began.
-    before: BTreeMap<NodeId, Attempts>,
+    before: SmallMap<NodeId, Attempts>,
     checks: Vec<Job<()>>,
     failed_checks: Arc<AtomicU64>,
     has_seen_effect: bool,
@@ -48,7 +47,7 @@ impl Witnesses {
         backends: &Backends,
         network: &Network,
     ) {
-        let before: BTreeMap<_, _> =
+        let before: SmallMap<_, _> =
             network.presences().iter().map(|(node, own)| (*node, own.attempts())).collect();
         if self.baseline.is_empty() {
             self.baseline.clone_from(&before);

@@ -6,7 +6,6 @@
 //! Only the addresses that the system file names are tried. [`foreign_replies`](super::foreign_replies) finds
 //! the others, but only if the workload has a read that the other server can answer without `setup`.
 
-use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 use std::os::linux::net::SocketAddrExt;
@@ -14,7 +13,7 @@ use std::os::unix::net::{self, UnixDatagram};
 use std::path::{Path, PathBuf};
 
 use rashomon_backends::Nodes;
-use rashomon_core::{FabricKind, NodeId, WorldError};
+use rashomon_core::{FabricKind, NodeId, SmallMap, SmallSet, WorldError};
 use rashomon_process::doing;
 use rashomon_sandbox::probe;
 use rashomon_system_file::{ClientProtocol, NodeCondition, NodeContext};
@@ -35,7 +34,7 @@ pub(crate) struct PortClaims {
 
 /// Returns an error if a server listens at an address of a node that the harness is about to start.
 pub(crate) fn check_addresses(nodes: &Nodes, fabric: FabricKind) -> Result<PortClaims, WorldError> {
-    let mut addresses = BTreeMap::new();
+    let mut addresses = SmallMap::new();
     for context in nodes.contexts().filter(|context| context.process().is_some()) {
         let commands = commands(context);
         let folder = context.program.folder_in(context.run);
@@ -124,7 +123,7 @@ fn addresses_in(command: &str) -> Vec<SocketAddr> {
     if hosts.is_empty() {
         hosts.extend(LOCALHOST);
     }
-    let mut found = BTreeSet::new();
+    let mut found = SmallSet::new();
     for (before, word) in words.iter().zip(words.iter().skip(1)) {
         let Ok(port) = word.parse::<u16>() else { continue };
         let is_unprivileged = port >= FIRST_UNPRIVILEGED;

@@ -1,11 +1,11 @@
 //! Observes whether nodes that are starting make progress: they print new lines, write data, or use the CPU.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::sync::LazyLock;
 use std::time::Duration;
 
 use rashomon_backends::{Node, Nodes};
-use rashomon_core::{ActiveClock, Deadline, NodeId, Time};
+use rashomon_core::{ActiveClock, Deadline, NodeId, SmallMap, Time};
 use rashomon_linux::tree;
 use rashomon_linux::usage::{cpu_time, written_bytes};
 use rashomon_process::clock::Clock;
@@ -34,7 +34,7 @@ pub(crate) struct Progress {
     /// When a node last made progress.
     latest: Time,
     sampled: Time,
-    nodes: BTreeMap<NodeId, Activity>,
+    nodes: SmallMap<NodeId, Activity>,
 }
 
 /// What one node has done so far.
@@ -49,7 +49,7 @@ struct Activity {
 impl Progress {
     pub(crate) fn new(clock: Clock, active_clock: ActiveClock) -> Progress {
         let now = clock.now();
-        Progress { clock, active_clock, began: now, latest: now, sampled: now, nodes: BTreeMap::new() }
+        Progress { clock, active_clock, began: now, latest: now, sampled: now, nodes: SmallMap::new() }
     }
 
     pub(super) fn now(&self) -> Time {

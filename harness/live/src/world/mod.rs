@@ -17,7 +17,7 @@ mod faults;
 mod operational;
 mod capabilities;
 
-use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::collections::{BTreeSet, VecDeque};
 use std::net::SocketAddrV4;
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -27,8 +27,8 @@ use rashomon_backends::{Backends, Config, Node, NodeBackend, Nodes};
 use rashomon_clients::Clients;
 use rashomon_core::{
     ActiveClock, Background, Breakpoints, Call, Connections, Counter, Diagnostics, Disruption, Event,
-    FaultId, FaultKind, FaultRecord, Impact, Instrumentation, NodeId, Supervision, Time, UserTests, World,
-    WorldError,
+    FaultId, FaultKind, FaultRecord, Impact, Instrumentation, NodeId, SmallMap, Supervision, Time, UserTests,
+    World, WorldError,
 };
 use rashomon_net::Network;
 use rashomon_net::fabric::Traffic;
@@ -81,12 +81,12 @@ pub struct LiveWorld {
 
 impl LiveWorld {
     /// The process id of each node that has a process.
-    pub fn pids(&self) -> BTreeMap<NodeId, i32> {
+    pub fn pids(&self) -> SmallMap<NodeId, i32> {
         self.nodes.iter().filter_map(|node| Some((node.id, node.pid()?))).collect()
     }
 
     /// The address of each node for its clients.
-    pub fn addresses(&self) -> BTreeMap<NodeId, SocketAddrV4> {
+    pub fn addresses(&self) -> SmallMap<NodeId, SocketAddrV4> {
         let addresses = self.network.fabric.addresses();
         self.nodes.iter().map(|node| (node.id, addresses.client_address(node.id))).collect()
     }
@@ -146,7 +146,7 @@ impl LiveWorld {
 
     /// The findings in the output of each node. They are complete after [`shutdown`](Self::shutdown), even if
     /// that fails.
-    pub fn logs(&self) -> BTreeMap<NodeId, LogFindings> {
+    pub fn logs(&self) -> SmallMap<NodeId, LogFindings> {
         let tests = self.suite.findings().map(|findings| (NodeId::CLIENTS, findings));
         self.nodes.iter().map(|node| (node.id, node.watch.findings())).chain(tests).collect()
     }

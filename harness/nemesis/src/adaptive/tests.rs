@@ -1,9 +1,7 @@
 //! Whole runs of the adaptive nemesis, against systems that recover at once.
 
-use std::collections::BTreeMap;
-
 use rashomon_core::FaultKind::{Blackhole, Clock, Kill, Loss, Pause, PowerOff, Reset, Stall, Stop};
-use rashomon_core::{Disruption, NodeId, Point, Seed};
+use rashomon_core::{Disruption, NodeId, Point, Seed, SmallMap};
 use rashomon_plan::{DEFAULT_KINDS, Nemesis};
 
 use super::*;
@@ -21,7 +19,7 @@ struct Run {
     now: Time,
     /// The points that nodes pass in every trial. They reach a breakpoint at once, unless it is at `never`.
     points: Vec<Point>,
-    active: BTreeMap<FaultId, Disruption>,
+    active: SmallMap<FaultId, Disruption>,
 }
 
 /// A trial that has passed its recovery check.
@@ -43,7 +41,7 @@ impl Run {
         let mut scheduler = FaultScheduler::observing(&Nemesis::Random(plan), &system.roles, timeouts, rng);
         scheduler.observe(Time::ZERO, Observation::Calls(&system.calls));
         let end = timeouts.run.into();
-        Run { scheduler, system, end, now: Time::ZERO, points: Vec::new(), active: BTreeMap::new() }
+        Run { scheduler, system, end, now: Time::ZERO, points: Vec::new(), active: SmallMap::new() }
     }
 
     /// Polls the nemesis, and returns the faults that it injects.

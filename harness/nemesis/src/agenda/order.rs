@@ -13,7 +13,7 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use rand::seq::SliceRandom;
-use rashomon_core::{Cluster, FaultKind, Rng, Time};
+use rashomon_core::{Cluster, FaultKind, OrderBy, Rng, SmallSet, Time};
 use rashomon_plan::MaxDown;
 
 use super::{Agenda, LAST};
@@ -53,7 +53,7 @@ impl Agenda {
         // The `blackhole` round is normally kept for the end of the run: see `LAST`. It is also queued here
         // if earlier runs of the search ended with a failure before they reached it.
         let mut rounds: Vec<Trial> = self.rounds.iter().copied().map(Trial::Round).collect();
-        rounds.sort_by_key(|round| self.count(round));
+        rounds.order_by_key(|round| self.count(round));
         let is_overdue = rounds.get(1).is_some_and(|round| self.count(round) > 0);
         rounds.retain(|round| *round != LAST || is_overdue && self.count(round) == 0);
         self.insert_behind_basic(rounds);
@@ -124,7 +124,7 @@ impl Agenda {
         };
         let mut first: Vec<Trial> = self.queue.extract_if(.., |trial| callers(trial) > 0).collect();
         if !first.is_empty() {
-            first.sort_by_key(callers);
+            first.order_by_key(callers);
             first.extend(self.long_outages().max_by_key(callers));
             first.push(Trial::Quiet);
             self.queue.splice(..0, first);
@@ -163,7 +163,7 @@ impl Agenda {
 
 /// The number of roles that call `role`, directly or through other roles.
 fn count_callers(calls: &BTreeSet<(String, String)>, role: &String) -> usize {
-    let mut found = BTreeSet::from([role]);
+    let mut found = SmallSet::from([role]);
     while let Some((caller, _)) = calls.iter().find(|(from, to)| found.contains(to) && !found.contains(from))
     {
         found.insert(caller);

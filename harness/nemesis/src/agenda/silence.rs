@@ -3,7 +3,7 @@
 
 use std::collections::BTreeSet;
 
-use rashomon_core::{FaultKind, NodeId, Roles};
+use rashomon_core::{FaultKind, NodeId, Roles, SmallSet};
 
 use super::Agenda;
 use crate::trials::Trial;
@@ -11,7 +11,7 @@ use crate::trials::Trial;
 #[derive(Debug, Default)]
 pub(crate) struct Silence {
     /// The nodes that have exchanged no message with another node.
-    pub(crate) nodes: BTreeSet<NodeId>,
+    pub(crate) nodes: SmallSet<NodeId>,
     /// The roles whose absence the test has not noticed.
     pub(crate) unobserved: BTreeSet<String>,
     postponed: Vec<Trial>,

@@ -12,7 +12,8 @@ mod groups;
 mod executor;
 
 use rashomon_core::{
-    AnyProbe, Disruption, FaultKind, NodeId, RoleInfo, Roles, Seed, Shape, Skew, SyncBegins, Target,
+    AnyProbe, Disruption, FaultKind, NodeId, RoleInfo, Roles, Seed, Shape, Skew, SmallMap, SmallSet,
+    SyncBegins, Target,
 };
 use rashomon_plan::{AdaptiveOptions, Random, Script, ScriptStep, Timed};
 use serde::{Deserialize, Serialize};
@@ -108,7 +109,7 @@ fn messages_can_be_later_than_any_timeout() {
     let late = Duration::from_secs(2);
     let plan = Random { late: Some(late), ..Random::timed(kinds, Timed::every(Duration::from_millis(50))) };
     let mut scheduler = FaultScheduler::new(&Nemesis::Random(plan), RUN, Seed(5).rng());
-    let mut held = std::collections::BTreeMap::<FaultKind, Vec<Duration>>::new();
+    let mut held = SmallMap::<FaultKind, Vec<Duration>>::new();
     for (_, command) in commands(&mut scheduler, Duration::from_secs(14)) {
         if let FaultCommand::Inject { disruption: Disruption::Links { kind, rule, .. }, .. } = command {
             held.entry(kind).or_default().push(rule.delay.max(rule.jitter).max(rule.hold));
@@ -287,7 +288,7 @@ fn a_time_in_a_script_begins_with_the_run() {
 fn every_kind_occurs_within_fifteen_seconds() {
     let kinds = rashomon_plan::DEFAULT_KINDS.to_vec();
     for seed in 0..200 {
-        let seen: BTreeSet<FaultKind> = commands(&mut random(kinds.clone(), seed), Duration::from_secs(14))
+        let seen: SmallSet<FaultKind> = commands(&mut random(kinds.clone(), seed), Duration::from_secs(14))
             .into_iter()
             .filter_map(|(_, order)| match order {
                 FaultCommand::Inject { disruption, .. } => Some(disruption.kind()),

@@ -8,7 +8,7 @@ use std::time::Duration;
 use rand::RngExt;
 use rand::seq::{IndexedRandom, SliceRandom};
 use rashomon_core::generator::{Mix, MixOption};
-use rashomon_core::{FaultKind, SearchGroup, Seed};
+use rashomon_core::{FaultKind, OrderBy, SearchGroup, Seed};
 
 use super::{Feature, Profile, draw};
 use crate::{AdaptiveOptions, DEFAULT_KINDS, Nemesis, Plan, PlanFile, Random, System};
@@ -75,7 +75,7 @@ pub(crate) fn for_search(asked: &Plan) -> PlanFile {
 pub(crate) fn draw_kinds(seed: Seed, system: &System, mut pool: Vec<FaultKind>) -> Vec<FaultKind> {
     let rng = &mut seed.split("kinds").rng();
     let profile = Profile::of(seed.0);
-    pool.sort_by_key(|kind| (kind.spec().group, *kind));
+    pool.order_by_key(|kind| (kind.spec().group, *kind));
     pool.dedup();
     let preempt = pool.extract_if(.., |kind| *kind == FaultKind::Preempt).next();
     let mut kinds = Vec::new();

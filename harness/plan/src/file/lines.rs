@@ -46,7 +46,10 @@ fn toml_offset(text: &str, path: &[&str]) -> Option<usize> {
     descend(&root, path, toml_child).map(|value| value.span().start)
 }
 
-fn toml_child<'a, 'text>(value: &'a Spanned<DeValue<'text>>, step: &str) -> Option<&'a Spanned<DeValue<'text>>> {
+fn toml_child<'a, 'text>(
+    value: &'a Spanned<DeValue<'text>>,
+    step: &str,
+) -> Option<&'a Spanned<DeValue<'text>>> {
     match value.get_ref() {
         DeValue::Table(table) => table.get(step),
         DeValue::Array(array) => element(array, step, |item| item.get_ref().as_str() == Some(step)),

@@ -15,8 +15,8 @@ use crate::derives::{Args, JsonSchema};
 use crate::{MaxDown, Mixes, Nemesis};
 pub(crate) use error::Mistake;
 pub use error::{PlanError, plain};
-pub(crate) use parse::{MAX_PLAN_BYTES, upgrade};
 pub(crate) use lines::{line_at, line_of, offset_of};
+pub(crate) use parse::{MAX_PLAN_BYTES, upgrade};
 pub use parse::{parse, parse_time, read, read_with_names, resolve_names};
 
 /// The options of a run, from flags, a plan file or the `[defaults]` of a system file.

@@ -1,8 +1,6 @@
 //! What a request asks for, as far as that does not depend on the seed or on the machine.
 
-use std::collections::BTreeSet;
-
-use rashomon_core::FaultKind;
+use rashomon_core::{FaultKind, SmallSet};
 
 use super::Request;
 use super::subject::add_defaults;
@@ -14,7 +12,7 @@ pub struct Demands {
     /// The user's values for the keys that need a file or a privilege.
     pub fields: PlanFile,
     /// The kinds of fault that a run may inject.
-    pub kinds: BTreeSet<FaultKind>,
+    pub kinds: SmallSet<FaultKind>,
 }
 
 impl Request {

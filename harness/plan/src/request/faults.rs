@@ -141,8 +141,7 @@ pub(super) fn check(nemesis: &Nemesis, layers: &Layers, cluster: Cluster<'_>) ->
     };
     let interval = layers.interval();
     let origin = if interval.value.is_some() { interval.origin } else { whole };
-    check::interval(random)
-        .map_err(|mistake| origin.error_in_nemesis("--nemesis-interval", mistake))?;
+    check::interval(random).map_err(|mistake| origin.error_in_nemesis("--nemesis-interval", mistake))?;
     check::random_options(nemesis, random, cluster)
         .map_err(|mistake| whole.error_in_nemesis("--nemesis", mistake))?;
     check::kinds(random, cluster)

@@ -84,7 +84,8 @@ fn plan(
     let options = options(&layers.table(|fields| &fields.options), system)?;
 
     let Sourced { value: nodes, origin } = layers.get(|fields| fields.nodes);
-    let is_size_assumed = nodes.is_none() && system.declared.lacks_size && !system.conventions().is_always_cluster;
+    let is_size_assumed =
+        nodes.is_none() && system.declared.lacks_size && !system.conventions().is_always_cluster;
     let nodes = nodes.unwrap_or(system.nodes);
     check::cluster_size(nodes, system, world.capabilities.environment)
         .map_err(|reason| origin.error("nodes", reason))?;

@@ -25,7 +25,7 @@ impl Request {
         }
         if let Some(program) = system.kind.external() {
             program.installed()?;
-        } else if let Some((name, entry)) = layers.table(|fields| &fields.settings).first_key_value() {
+        } else if let Some((name, entry)) = layers.table(|fields| &fields.settings).first() {
             let reason =
                 format!("{} has no system file with `settings`; its plan takes `options`", system.name);
             return Err(entry.origin.error_at("--set", &["settings", name], reason));

@@ -1,8 +1,6 @@
 //! Collects what a parsed system file declares.
 
-use std::collections::BTreeMap;
-
-use rashomon_core::{FaultKind, TestCommand, Value};
+use rashomon_core::{FaultKind, SmallMap, TestCommand, Value};
 use rashomon_results::UsedImage;
 use rashomon_system_file::{
     ClientProtocol, CustomOperation, CustomWorkload, Domain, Durable, KnownTable, Program, Role,
@@ -77,8 +75,8 @@ fn dependencies(roles: &[Role]) -> Vec<(String, String)> {
 }
 
 /// If several roles define an event, the first one gives its fields.
-fn events(roles: &[Role]) -> BTreeMap<String, Vec<String>> {
-    let mut events = BTreeMap::new();
+fn events(roles: &[Role]) -> SmallMap<String, Vec<String>> {
+    let mut events = SmallMap::new();
     for (name, pattern) in roles.iter().filter_map(|role| role.launch.log()).flat_map(|log| &log.events) {
         let fields = pattern.groups().map(str::to_owned);
         events.entry(name.clone()).or_insert_with(|| fields.collect());

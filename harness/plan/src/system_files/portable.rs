@@ -3,9 +3,9 @@
 //! The original files take precedence over the copies, so that repeating a plan after a fix tests the fixed
 //! files. The copies are for machines that lack the originals. An upload has only checksums, and no copies.
 
-use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
+use rashomon_core::SmallMap;
 use rashomon_results::store::SystemCopy;
 use rashomon_results::{RunFolder, StoreError};
 use rashomon_system_file::Sources;
@@ -117,7 +117,7 @@ fn locate_system(
         "the run's {named} is not here; executing the commands of its copy {}",
         stored.display()
     )];
-    let mut missing = BTreeMap::<_, Vec<_>>::new();
+    let mut missing = SmallMap::<_, Vec<_>>::new();
     for (name, reason) in copy.omitted.iter().filter(|(name, _)| !stored.with_file_name(name).exists()) {
         missing.entry(reason).or_default().push(name.as_path());
     }

@@ -9,7 +9,7 @@ use rand::RngExt;
 use rand::seq::IndexedRandom;
 use rashomon_core::generator::{Generator, GeneratorContext, Invocation, Next};
 use rashomon_core::rpc::Body;
-use rashomon_core::{Kind, Op, Rng, Value, unknown};
+use rashomon_core::{Kind, Op, Rng, SmallMap, Value, unknown};
 use rashomon_live::command::{LineProtocol, Task};
 use rashomon_system_file::{CustomOperation, CustomWorkload, Domain};
 use rashomon_user_text::plain;
@@ -29,7 +29,7 @@ pub(super) struct Clients {
     /// The latest distinct values of each field in writes.
     written: BTreeMap<String, VecDeque<Value>>,
     /// The request of each busy thread, and whether it is sent again when it has ended.
-    open: BTreeMap<usize, (Invocation, bool)>,
+    open: SmallMap<usize, (Invocation, bool)>,
     retries: VecDeque<Invocation>,
     generator: Option<Task>,
     line_protocol: Option<LineProtocol>,
@@ -50,7 +50,7 @@ impl Clients {
             workload,
             last_unique: 0,
             written: BTreeMap::new(),
-            open: BTreeMap::new(),
+            open: SmallMap::new(),
             retries: VecDeque::new(),
             generator,
             line_protocol: None,

@@ -1,10 +1,9 @@
 //! Finds the files of a program that lie outside the folder of its run. No power failure affects them, and
 //! all clusters share them.
 
-use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 
-use rashomon_core::{FaultKind, NodeId};
+use rashomon_core::{FaultKind, NodeId, SmallSet};
 use rashomon_plan::Plan;
 use rashomon_results::{Note, NoteKind, UntestedFault};
 use rashomon_verdict::{Incident, Record};
@@ -38,7 +37,7 @@ pub(super) fn untested_data(
 ) -> Option<UntestedFault> {
     let kind = FaultKind::PowerOff;
     let faults = || record.faults.iter().filter(|fault| fault.kind == kind);
-    let nodes: BTreeSet<NodeId> = faults().flat_map(|fault| fault.nodes.iter().copied()).collect();
+    let nodes: SmallSet<NodeId> = faults().flat_map(|fault| fault.nodes.iter().copied()).collect();
     let shared =
         |node: &NodeId| Some(format!("{node} shares {} with other nodes", world.shared_volume(*node)?));
     let mut signs: Vec<String> = nodes.iter().filter_map(shared).collect();

@@ -1,10 +1,10 @@
 //! The operations that a run needs in addition to those of [`World`].
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::path::PathBuf;
 use std::sync::mpsc::Receiver;
 
-use rashomon_core::{NodeId, Time, World, WorldError};
+use rashomon_core::{NodeId, SmallMap, Time, World, WorldError};
 use rashomon_nemesis::FaultCommand;
 use rashomon_results::{Network, NodeReport};
 use rashomon_sim::SimWorld;
@@ -21,8 +21,8 @@ pub struct Finished {
 /// A world in which a run can take place.
 pub trait RunWorld: World {
     /// Takes the log of each node, with the time of each line. Empty if the world writes the logs itself.
-    fn take_node_logs(&mut self) -> BTreeMap<NodeId, Vec<(Time, String)>> {
-        BTreeMap::new()
+    fn take_node_logs(&mut self) -> SmallMap<NodeId, Vec<(Time, String)>> {
+        SmallMap::new()
     }
 
     /// The nodes that may not have completed their first start when the run began.
@@ -69,7 +69,7 @@ impl std::fmt::Debug for dyn RunWorld {
 }
 
 impl RunWorld for SimWorld {
-    fn take_node_logs(&mut self) -> BTreeMap<NodeId, Vec<(Time, String)>> {
+    fn take_node_logs(&mut self) -> SmallMap<NodeId, Vec<(Time, String)>> {
         SimWorld::take_node_logs(self)
     }
 

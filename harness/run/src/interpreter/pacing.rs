@@ -3,11 +3,10 @@
 //! The checks after the last fault must not be cut short. So the run measures how long they will take, and
 //! reserves that time.
 
-use std::collections::BTreeSet;
 use std::sync::atomic::AtomicBool;
 use std::time::Duration;
 
-use rashomon_core::{FaultKind, Time};
+use rashomon_core::{FaultKind, SmallSet, Time};
 use rashomon_plan::Learned;
 use rashomon_verdict::InjectedFault;
 
@@ -118,7 +117,7 @@ impl<'a> Pacing<'a> {
     }
 
     /// Passes the kinds of fault that this run has injected to the search. Returns those of all its runs.
-    pub(super) fn share_injections(&self, faults: &[InjectedFault]) -> BTreeSet<FaultKind> {
+    pub(super) fn share_injections(&self, faults: &[InjectedFault]) -> SmallSet<FaultKind> {
         let own = faults.iter().map(|fault| fault.kind).collect();
         match &self.search {
             Some(search) => search.share_injections(own),

@@ -4,6 +4,7 @@ use std::collections::VecDeque;
 use std::ops::ControlFlow;
 use std::sync::atomic::{AtomicBool, Ordering};
 
+use rashomon_core::OrderBy;
 use rashomon_results::{Case, RunInfo, Shard, Status, Suite};
 use rashomon_run::TimeBudget;
 
@@ -173,7 +174,7 @@ impl Sweep {
 
     /// The verdict of `command` on all cases.
     pub fn into_suite(mut self, command: &str, info: RunInfo, shard: Shard) -> Suite {
-        self.cases.sort_by_key(|case| case.info.seed);
+        self.cases.order_by_key(|case| case.info.seed);
         self.errors.extend(self.is_cut_short.then(|| "interrupted before the end of the budget".to_owned()));
         let expected = self.expected();
         let name = format!("{command} {}", info.system.as_deref().unwrap_or_default());

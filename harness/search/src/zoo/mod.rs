@@ -10,7 +10,7 @@ use std::collections::BTreeSet;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
-use rashomon_core::{median, Class, FoundIn, SystemInfo, Validity};
+use rashomon_core::{Class, FoundIn, OrderBy, SystemInfo, Validity, median};
 use rashomon_plan::draw::plan_of;
 use rashomon_plan::{Environment, Mode, Plan, PlanError, PlanFile, Request};
 use rashomon_results::RunVerdict;
@@ -317,7 +317,7 @@ impl Subject {
                 stop_if(is_last)
             });
             search.runs += ran;
-            failures.sort_by_key(|failure| failure.seed);
+            failures.order_by_key(|failure| failure.seed);
             let (invalid, others): (Vec<_>, Vec<_>) =
                 failures.into_iter().partition(|failure| self.is_find(&failure.verdict));
             if let Some(failure) = invalid.first() {

@@ -1,9 +1,8 @@
 //! What has really happened to a model program, and which verdicts that allows.
 
-use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use rashomon_core::{FaultKind, NodeId};
+use rashomon_core::{FaultKind, NodeId, SmallMap, SmallSet};
 
 use crate::program::seconds;
 
@@ -45,9 +44,9 @@ pub(crate) struct Oracle {
     /// Whether a flaw has happened with a harmless size.
     pub(crate) has_harmless_flaw: bool,
     /// The processes that are visibly broken now, and for how long each has been so without a fault.
-    broken: BTreeMap<NodeId, (Visibility, Duration)>,
+    broken: SmallMap<NodeId, (Visibility, Duration)>,
     /// The kinds of fault that have hit a request, a message, a write or a clock.
-    pub(crate) effective_faults: BTreeSet<FaultKind>,
+    pub(crate) effective_faults: SmallSet<FaultKind>,
     /// The number of faults in all clusters.
     pub(crate) injections: usize,
     /// Whether a fault has begun while another was active, or while a node was not ready.

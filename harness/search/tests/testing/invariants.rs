@@ -1,10 +1,10 @@
 //! A system that has only invariants: no clients, and no disk.
 
-use std::collections::BTreeSet;
 use std::time::Duration;
 
 use rashomon_core::{
-    BootError, BugInfo, Context, Invariant, Node, NodeId, Protocol, Setup, System, SystemInfo, Validity,
+    BootError, BugInfo, Context, Invariant, Node, NodeId, Protocol, Setup, SmallSet, System, SystemInfo,
+    Validity,
 };
 use rashomon_search::testing::{Simulation, simulate};
 use serde::{Deserialize, Serialize};
@@ -18,7 +18,7 @@ const STOPS: BugInfo = BugInfo { name: "stops", ..SILENT };
 
 /// One of three nodes that discover each other by heartbeats.
 struct Discovery {
-    peers: BTreeSet<NodeId>,
+    peers: SmallSet<NodeId>,
     heartbeats: u32,
 }
 
@@ -72,7 +72,7 @@ impl System for Discovery {
     }
 
     fn boot(_: &Setup, _: Vec<()>) -> Result<Box<dyn Node<Discovery>>, BootError> {
-        Ok(Box::new(Discovery { peers: BTreeSet::new(), heartbeats: 0 }))
+        Ok(Box::new(Discovery { peers: SmallSet::new(), heartbeats: 0 }))
     }
 
     fn invariants() -> Vec<Invariant<Probe>> {

@@ -1,9 +1,9 @@
 //! Keeps the log of each simulated node, in virtual time.
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::VecDeque;
 use std::sync::mpsc::{Receiver, channel};
 
-use rashomon_core::{HARNESS_LOG_PREFIX, NodeId, Time, TraceEvent};
+use rashomon_core::{HARNESS_LOG_PREFIX, NodeId, SmallMap, Time, TraceEvent};
 use tracing::Dispatch;
 
 use super::subscriber::dispatch;
@@ -15,7 +15,7 @@ const MAX_BYTES: usize = 16 << 20;
 pub(crate) struct LogRecorder {
     /// The subscriber and its output; `None` if logs are not recorded.
     source: Option<(Dispatch, Receiver<String>)>,
-    logs: BTreeMap<NodeId, NodeLog>,
+    logs: SmallMap<NodeId, NodeLog>,
 }
 
 impl LogRecorder {
@@ -25,7 +25,7 @@ impl LogRecorder {
             // Sending fails only after the end of the world.
             (dispatch(move |text| drop(sender.send(text))), receiver)
         });
-        LogRecorder { source, logs: BTreeMap::new() }
+        LogRecorder { source, logs: SmallMap::new() }
     }
 
     /// Runs code of `node`, and adds its output to the log of that node and to the trace.
@@ -45,7 +45,7 @@ impl LogRecorder {
         result
     }
 
-    pub(crate) fn take(&mut self) -> BTreeMap<NodeId, Vec<(Time, String)>> {
+    pub(crate) fn take(&mut self) -> SmallMap<NodeId, Vec<(Time, String)>> {
         std::mem::take(&mut self.logs).into_iter().map(|(node, log)| (node, log.finish())).collect()
     }
 }

@@ -3,10 +3,10 @@
 //! `tracing-subscriber` is not used: it creates hash maps, which changes the order of the hash maps that
 //! nodes create later. A run with logs could then differ from the same run without them.
 
-use std::collections::BTreeMap;
 use std::fmt::Debug;
 use std::sync::{Mutex, MutexGuard, OnceLock, PoisonError};
 
+use rashomon_core::SmallMap;
 use tracing::field::{Field, Visit};
 use tracing::level_filters::LevelFilter;
 use tracing::span::{Attributes, Id, Record};
@@ -41,7 +41,7 @@ struct LineSubscriber {
 
 #[derive(Default)]
 struct Spans {
-    open: BTreeMap<u64, Span>,
+    open: SmallMap<u64, Span>,
     /// The ids of the entered spans, the innermost last.
     entered: Vec<u64>,
     last_id: u64,

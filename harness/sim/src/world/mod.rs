@@ -6,7 +6,7 @@ mod network;
 mod processes;
 mod steps;
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::VecDeque;
 use std::io;
 use std::time::Duration;
 
@@ -15,7 +15,7 @@ use rashomon_core::erased::{AnyEffect, AnySystem, AnyValue};
 use rashomon_core::switch::{LinkCounts, Switch};
 use rashomon_core::{
     AnyProbe, Breakpoints, Call, Disruption, Event, FaultId, FaultRecord, Impact, Inspection,
-    Instrumentation, Link, MessageTrap, NodeId, Seed, Setup, Time, Trace, TraceEvent, Usage, World,
+    Instrumentation, Link, MessageTrap, NodeId, Seed, Setup, SmallMap, Time, Trace, TraceEvent, Usage, World,
     WorldError, plain_debug,
 };
 
@@ -34,9 +34,9 @@ const MAX_NODES: u16 = 1000;
 #[derive(Clone, Debug, Default)]
 pub struct Network {
     /// The messages of each link. Their bytes are an estimate unless they are encoded as JSON.
-    pub links: BTreeMap<Link, LinkCounts>,
+    pub links: SmallMap<Link, LinkCounts>,
     /// The counters of each node.
-    pub nodes: BTreeMap<NodeId, NodeCounters>,
+    pub nodes: SmallMap<NodeId, NodeCounters>,
 }
 
 /// An event in the queue. A number after a node says which start of that node the event belongs to, so that
@@ -181,7 +181,7 @@ impl SimWorld {
 
     /// Removes and returns what each node has logged, with the virtual time of each entry. Empty unless the
     /// configuration asks for logs.
-    pub fn take_node_logs(&mut self) -> BTreeMap<NodeId, Vec<(Time, String)>> {
+    pub fn take_node_logs(&mut self) -> SmallMap<NodeId, Vec<(Time, String)>> {
         self.logs.take()
     }
 
@@ -308,7 +308,7 @@ impl Instrumentation for SimWorld {
 }
 
 impl Inspection for SimWorld {
-    fn status(&self) -> BTreeMap<NodeId, AnyProbe> {
+    fn status(&self) -> SmallMap<NodeId, AnyProbe> {
         let status = |machine: &Machine| match &machine.process {
             ProcessState::Running(node) if !machine.paused => Some((machine.node, node.status()?)),
             _ => None,

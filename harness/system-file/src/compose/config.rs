@@ -7,6 +7,7 @@
 use std::collections::BTreeMap;
 use std::fmt;
 
+use rashomon_core::SmallMap;
 use serde::Deserialize;
 use serde::de::IgnoredAny;
 use serde_json::{Map, Value, json};
@@ -18,11 +19,11 @@ pub(super) type OtherKeys = Map<String, Value>;
 #[serde(default)]
 pub(super) struct ProjectConfig {
     pub(super) name: String,
-    pub(super) services: BTreeMap<String, ParsedService>,
+    pub(super) services: SmallMap<String, ParsedService>,
     pub(super) networks: Map<String, Value>,
-    pub(super) volumes: BTreeMap<String, Option<DeclaredVolume>>,
-    pub(super) secrets: BTreeMap<String, DeclaredFile>,
-    pub(super) configs: BTreeMap<String, DeclaredFile>,
+    pub(super) volumes: SmallMap<String, Option<DeclaredVolume>>,
+    pub(super) secrets: SmallMap<String, DeclaredFile>,
+    pub(super) configs: SmallMap<String, DeclaredFile>,
 }
 
 /// A named volume at the top level of a project.
@@ -83,12 +84,12 @@ pub(super) struct ServiceConfig {
     pub(super) command: Option<Vec<String>>,
     pub(super) configs: Vec<FileMount>,
     pub(super) container_name: Option<String>,
-    pub(super) depends_on: BTreeMap<String, Dependency>,
+    pub(super) depends_on: SmallMap<String, Dependency>,
     pub(super) deploy: Deploy,
     pub(super) domainname: Option<String>,
     pub(super) entrypoint: Option<Vec<String>>,
     /// A variable without a value is not set in the container, even if the image has it.
-    pub(super) environment: BTreeMap<String, Option<String>>,
+    pub(super) environment: SmallMap<String, Option<String>>,
     pub(super) expose: Vec<Scalar>,
     pub(super) extra_hosts: Option<ExtraHosts>,
     pub(super) group_add: Vec<Scalar>,
@@ -96,7 +97,7 @@ pub(super) struct ServiceConfig {
     pub(super) hostname: Option<String>,
     pub(super) image: Option<String>,
     pub(super) links: Vec<String>,
-    pub(super) networks: BTreeMap<String, Option<Network>>,
+    pub(super) networks: SmallMap<String, Option<Network>>,
     pub(super) ports: Vec<Port>,
     pub(super) read_only: bool,
     pub(super) restart: Option<String>,
@@ -106,7 +107,7 @@ pub(super) struct ServiceConfig {
     pub(super) stop_grace_period: Option<String>,
     pub(super) stop_signal: Option<String>,
     pub(super) tmpfs: Vec<String>,
-    pub(super) ulimits: BTreeMap<String, Ulimit>,
+    pub(super) ulimits: SmallMap<String, Ulimit>,
     pub(super) user: Option<String>,
     pub(super) volumes: Vec<Volume>,
     pub(super) working_dir: Option<String>,

@@ -7,6 +7,7 @@
 
 use std::collections::BTreeSet;
 
+use rashomon_core::{OrderBy, SmallSet};
 use regex_lite::Regex;
 
 use super::{Project, Service};
@@ -100,10 +101,10 @@ impl Service {
 impl Options {
     /// The declared ports and `others`, sorted by how likely they are to serve users over HTTP.
     pub fn http_candidates(&self, others: impl Iterator<Item = u16>) -> Vec<u16> {
-        let mut seen = BTreeSet::new();
+        let mut seen = SmallSet::new();
         let mut ports: Vec<u16> =
             self.ports.iter().copied().chain(others).filter(|port| seen.insert(*port)).collect();
-        ports.sort_by_key(|port| {
+        ports.order_by_key(|port| {
             (
                 OTHER_PROTOCOLS.contains(port),
                 self.published_as(*port).is_none(),
@@ -121,7 +122,7 @@ impl Options {
 
 /// The number of services that this one needs, directly or through others.
 fn needed(service: &Service, all: &[Service]) -> usize {
-    let (mut found, mut next) = (BTreeSet::new(), vec![service]);
+    let (mut found, mut next) = (SmallSet::new(), vec![service]);
     while let Some(service) = next.pop() {
         let new = service.dependencies.iter().filter(|(role, _)| found.insert(role));
         next.extend(new.filter_map(|(role, _)| all.iter().find(|other| other.role == *role)));
@@ -137,7 +138,7 @@ fn servers(all: &[Service]) -> impl DoubleEndedIterator<Item = &Service> {
 
 /// The published ports that may speak HTTP, except for the one on which the `front` is expected to answer.
 fn other_ports<'a>(all: &'a [Service], front: &Service) -> Vec<(&'a str, u16)> {
-    let mut ports = BTreeSet::new();
+    let mut ports = SmallSet::new();
     for service in servers(all).filter(|service| service.refused.is_empty()) {
         ports.extend(service.options.published.iter().map(|(_, port)| (service.role.as_str(), *port)));
     }

@@ -20,7 +20,7 @@ use std::path::{Path, PathBuf};
 use std::rc::Rc;
 use std::sync::Arc;
 
-use rashomon_core::unknown;
+use rashomon_core::{SmallMap, unknown};
 use rashomon_user_text::fields::{Field, ProgramError, Scope, Table};
 use rashomon_user_text::secrets;
 use regex_lite::Regex;
@@ -128,7 +128,7 @@ impl Project {
 
     /// One line for each key that has no effect, with its services and the reason.
     pub fn notes(&self) -> Vec<String> {
-        let mut ignored: BTreeMap<&str, BTreeMap<&str, Vec<&str>>> = BTreeMap::new();
+        let mut ignored: SmallMap<&str, BTreeMap<&str, Vec<&str>>> = SmallMap::new();
         for service in &self.services {
             for (key, reason) in &service.ignored {
                 ignored.entry(reason).or_default().entry(key).or_default().push(&service.name);
@@ -165,7 +165,7 @@ impl Project {
 
     /// Builds the images of the services for which `is_wanted` holds.
     fn build(&mut self, export: ExportImage, is_wanted: impl Fn(&Service) -> bool) -> io::Result<()> {
-        static BUILDS: Memo<BTreeMap<String, Arc<Image>>> = Memo::new();
+        static BUILDS: Memo<SmallMap<String, Arc<Image>>> = Memo::new();
         let built: Vec<&Service> =
             self.services.iter().filter(|service| service.is_built && is_wanted(service)).collect();
         let names: Vec<&str> = built.iter().map(|service| service.name.as_str()).collect();

@@ -1,8 +1,8 @@
 //! Translates the `volumes`, `tmpfs`, `secrets` and `configs` of a service into mounts.
 
-use std::collections::BTreeMap;
 use std::path::Path;
 
+use rashomon_core::SmallMap;
 use rashomon_user_text::secrets;
 
 use super::Service;
@@ -37,7 +37,7 @@ impl Service {
         &mut self,
         key: &str,
         files: &[FileMount],
-        declared: &BTreeMap<String, DeclaredFile>,
+        declared: &SmallMap<String, DeclaredFile>,
         folder: &str,
     ) -> Result<(), String> {
         for file in files {

@@ -6,6 +6,7 @@
 use std::collections::BTreeMap;
 use std::net::IpAddr;
 
+use rashomon_core::SmallMap;
 use rashomon_user_text::secrets;
 use rustix::thread::CapabilitySet;
 use serde::Serialize;
@@ -206,7 +207,7 @@ impl Service {
         }
     }
 
-    fn read_limits(&mut self, limits: &BTreeMap<String, Ulimit>) -> Result<(), String> {
+    fn read_limits(&mut self, limits: &SmallMap<String, Ulimit>) -> Result<(), String> {
         for (name, limit) in limits {
             let resource = LIMITS
                 .iter()

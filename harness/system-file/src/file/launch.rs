@@ -298,7 +298,9 @@ fn check_keys(mut table: Table, common: &Common) -> Result<(), ProgramError> {
         (_, Some(ready)) if common.is_ready_after_init => {
             Err(ready.error("a program for Maelstrom is ready when it has answered `init`"))
         }
-        (Some(false) | None, None) if !has_image && !common.is_ready_after_init => table.need("ready").map(drop),
+        (Some(false) | None, None) if !has_image && !common.is_ready_after_init => {
+            table.need("ready").map(drop)
+        }
         _ => Ok(()),
     }
 }

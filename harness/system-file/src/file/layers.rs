@@ -5,7 +5,7 @@ use std::fs::File;
 use std::path::{Path, PathBuf};
 use std::rc::Rc;
 
-use rashomon_core::{text, unknown};
+use rashomon_core::{SmallMap, text, unknown};
 use rashomon_user_text::fields::{Field, ProgramError, Scope, Source, Table};
 
 use super::keys::FILE;
@@ -43,7 +43,7 @@ impl Folder {
         let folder = Folder::Disk(path.to_owned(), Vec::new());
         let files = folder.with_base_names(file);
         let of_roles = files.iter().flat_map(|file| folder.parse(file)).flat_map(role_bases::names);
-        let mut embedded = BTreeMap::new();
+        let mut embedded = SmallMap::new();
         for base in files[1..].iter().cloned().chain(of_roles) {
             for (name, text) in built_in(split_variant(&base).0).iter().flat_map(Folder::embedded) {
                 embedded.entry(name.clone()).or_insert_with(|| text.clone());

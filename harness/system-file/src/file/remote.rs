@@ -1,8 +1,8 @@
 //! The keys of a role whose nodes run already: `hosts` and `pods`.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 
-use rashomon_core::FaultKind;
+use rashomon_core::{FaultKind, SmallMap};
 use rashomon_user_text::Template;
 use rashomon_user_text::fields::{Field, ProgramError, Table};
 
@@ -30,7 +30,7 @@ pub struct Pods {
 #[derive(Clone, Debug, Default)]
 pub struct PodPermissions {
     /// The faults that cannot be injected, each with the reason.
-    pub refusals: BTreeMap<FaultKind, String>,
+    pub refusals: SmallMap<FaultKind, String>,
     /// The objects whose rollouts restart exactly these pods, such as `StatefulSet/etcd`.
     pub rollouts: Vec<String>,
     /// The names of the Leases that a run must hold to use these pods.

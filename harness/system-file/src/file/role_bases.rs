@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use rashomon_core::SmallMap;
 use rashomon_user_text::fields::{Field, ProgramError, Table};
 
 use super::Folder;
@@ -28,7 +29,7 @@ fn base_of(role: &Field) -> Option<Field> {
 
 /// Fills in what the roles of a file inherit. Also returns the entries of `path` that their programs need.
 pub(super) fn merge(mut file: Table, folder: &Folder) -> Result<(Table, Vec<Field>), ProgramError> {
-    let mut programs = BTreeMap::new();
+    let mut programs = SmallMap::new();
     let mut resolve = |role: Field, is_alone: bool| -> Result<Field, ProgramError> {
         let Some(base) = base_of(&role) else { return Ok(role) };
         let program = folder.built_in(&base)?;

@@ -102,7 +102,8 @@ pub(super) fn read(
         if role.clients && matches!(client, ClientProtocol::Stdio) && role.launch.process().is_none() {
             return Err(field.error("[client.stdio] needs nodes that the harness starts"));
         }
-        if client.maelstrom().is_some() && !matches!(&role.launch, Launch::Command(process) if !process.runs_once)
+        if client.maelstrom().is_some()
+            && !matches!(&role.launch, Launch::Command(process) if !process.runs_once)
         {
             return Err(field
                 .error("[client.maelstrom] needs nodes that keep running, with a `command` and no `image`"));

@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
-use rashomon_core::NodeId;
+use rashomon_core::{NodeId, OrderBy};
 use rashomon_linux::privileges::Limit;
 use rashomon_user_text::Template;
 use rashomon_user_text::fields::{Field, ProgramError, Table};
@@ -128,7 +128,7 @@ impl Container {
             mounts.push(Mount::anonymous(target).map_err(|reason| field.error(reason))?);
         }
         // Of several mounts with the same target, the first one stays.
-        mounts.sort_by(|one, other| one.target.cmp(&other.target));
+        mounts.order_by(|one, other| one.target.cmp(&other.target));
         mounts.dedup_by(|later, first| later.target == first.target);
         let own = table.take("user");
         let user = own.as_ref().map(Field::checked_text).transpose()?.or(image.config.user.clone());

@@ -12,6 +12,7 @@ use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, PoisonError};
 
+use rashomon_core::SmallMap;
 use rashomon_linux::mount::open_inside;
 use rustix::fs::OFlags;
 use serde::Deserialize;
@@ -99,11 +100,11 @@ pub fn check_engine() -> io::Result<String> {
 
 /// A cache for the results of Docker or Podman. A search reads its system file again for each seed. By then
 /// the process may be in a user namespace, in which those programs may not work.
-pub(crate) struct Memo<T>(Mutex<BTreeMap<String, T>>);
+pub(crate) struct Memo<T>(Mutex<SmallMap<String, T>>);
 
 impl<T: Clone> Memo<T> {
     pub(crate) const fn new() -> Memo<T> {
-        Memo(Mutex::new(BTreeMap::new()))
+        Memo(Mutex::new(SmallMap::new()))
     }
 
     pub(crate) fn get(&self, key: &str, compute: impl FnOnce() -> io::Result<T>) -> io::Result<T> {

@@ -6,7 +6,7 @@
 
 use std::time::Duration;
 
-use rashomon_core::{Anomaly, FaultKind, HeldCall, Kind, Op, Time};
+use rashomon_core::{Anomaly, FaultKind, HeldCall, Kind, Op, OrderBy, Time};
 use rashomon_results::Blame;
 use rashomon_results::measurement::Recovery;
 
@@ -133,6 +133,6 @@ pub(super) fn held_between(faults: &[InjectedFault], from: Time, until: Time) ->
     let all = faults.iter().flat_map(|fault| &fault.held);
     let mut held: Vec<_> =
         all.filter(|call| call.from <= until && call.until + HELD_BEFORE >= from).collect();
-    held.sort_by_key(|call| call.until.0.abs_diff(until.0));
+    held.order_by_key(|call| call.until.0.abs_diff(until.0));
     held.into_iter().take(MAX_HELD).cloned().collect()
 }

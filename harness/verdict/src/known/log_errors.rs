@@ -1,9 +1,9 @@
 //! Quotes errors from the logs of a program, whether or not a fault came before them.
 
 use std::cmp::Reverse;
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 
-use rashomon_core::{HARNESS_LOG_PREFIX, NodeId, Time, is_backtrace};
+use rashomon_core::{HARNESS_LOG_PREFIX, NodeId, OrderBy, SmallSet, Time, is_backtrace};
 use rashomon_plan::secrets;
 use rashomon_results::logs::without_colours;
 use rashomon_results::{Note, NoteKind, RunVerdict, Status, counted, is_error, quotes};
@@ -21,7 +21,7 @@ struct LoggedError {
     /// How many other errors were read before it. Lines of one node may have the same time.
     position: usize,
     count: u64,
-    nodes: BTreeSet<NodeId>,
+    nodes: SmallSet<NodeId>,
     /// Whether it is the message of a traceback.
     has_traceback: bool,
 }
@@ -31,7 +31,7 @@ impl Triage<'_> {
     /// them. For a valid verdict, it has the tracebacks that are new after the first fault instead.
     pub(super) fn log_errors(&self, verdict: &RunVerdict) -> Option<Note> {
         let mut errors = self.logged_errors();
-        errors.sort_by_key(|error| (!error.has_traceback, Reverse(error.count), error.first));
+        errors.order_by_key(|error| (!error.has_traceback, Reverse(error.count), error.first));
         let text = if verdict.status == Status::Valid {
             let first_fault =
                 self.faults.iter().map(|fault| fault.from).find(|from| Some(*from) >= self.start)?;
@@ -78,7 +78,7 @@ impl Triage<'_> {
                     first: time,
                     position,
                     count: 0,
-                    nodes: BTreeSet::new(),
+                    nodes: SmallSet::new(),
                     has_traceback,
                 });
                 error.first = error.first.min(time);

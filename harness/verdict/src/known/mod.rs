@@ -24,7 +24,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::ops::{Range, RangeInclusive};
 use std::time::Duration;
 
-use rashomon_core::{Cause, History, NodeId, NodeNames, Problem, Roles, Time, Validity, Verdict};
+use rashomon_core::{
+    Cause, History, NodeId, NodeNames, OrderBy, Problem, Roles, SmallMap, SmallSet, Time, Validity, Verdict,
+};
 use rashomon_plan::KnownEntry;
 use rashomon_results::measurement::Recovery;
 use rashomon_results::{CommandLine, EntryInfo, Note, NoteKind, RunFinding, RunVerdict, Status, headline};
@@ -110,18 +112,18 @@ impl Triage<'_> {
                 RunFinding {
                     checkers: [CONTROL_RUN.into()].into(),
                     blame: None,
-                    repeated_by: BTreeSet::new(),
+                    repeated_by: SmallSet::new(),
                     sentence: of_other_run("the control run", &finding.sentence),
                     ..finding.clone()
                 },
             );
         }
-        verdict.findings.sort_by_key(|finding| finding.known.is_some());
+        verdict.findings.order_by_key(|finding| finding.known.is_some());
         let used: Vec<_> = verdict.findings.iter().flat_map(|finding| &finding.known).collect();
         verdict.unused_known = self.entries.iter().map(info).filter(|entry| !used.contains(&entry)).collect();
         let mut rows = std::mem::take(&mut verdict.checkers);
         if verdict.findings.iter().any(|finding| finding.known.is_some()) {
-            rows.sort_by_key(|row| verdict.status_of(row) != Status::Invalid);
+            rows.order_by_key(|row| verdict.status_of(row) != Status::Invalid);
         }
         let verdict = RunVerdict { checkers: rows, ..verdict }.concluded();
         let has_faults =
@@ -140,7 +142,7 @@ impl Triage<'_> {
         let Some(first) = all.first() else { return verdict };
         verdict.findings = self.findings(&all);
         verdict.notes.splice(..0, next_step(first, verdict.info.command_line()));
-        verdict.checkers.sort_by_key(|row| row.checker != first.checker);
+        verdict.checkers.order_by_key(|row| row.checker != first.checker);
         for row in &mut verdict.checkers {
             keep_earliest(row, &all);
         }
@@ -268,7 +270,7 @@ pub(crate) fn add(findings: &mut Vec<RunFinding>, new: RunFinding) {
 /// Keeps one anomaly of a checker for each symptom, node and set of suspects: the first in `all`. The others
 /// are only counted.
 fn keep_earliest(row: &mut Verdict, all: &[Occurrence]) {
-    let mut counts = BTreeMap::<&str, usize>::new();
+    let mut counts = SmallMap::<&str, usize>::new();
     let mut seen = BTreeSet::new();
     let mut kept = Vec::new();
     for found in all.iter().filter(|found| found.checker == row.checker) {

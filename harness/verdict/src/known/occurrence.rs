@@ -1,9 +1,8 @@
 //! Determines the circumstances of an anomaly, and which `[[known]]` entry it matches.
 
-use std::collections::BTreeSet;
 use std::time::Duration;
 
-use rashomon_core::{Anomaly, FaultKind, Kind, NodeId, NodePhase, Time};
+use rashomon_core::{Anomaly, FaultKind, Kind, NodeId, NodePhase, SmallSet, Time};
 use rashomon_plan::KnownEntry;
 use rashomon_results::{Blame, VERIFY_FAILED, failed_test};
 use regex_lite::Regex;
@@ -157,7 +156,7 @@ impl Triage<'_> {
             }
             _ => {
                 let ops = anomaly.events.iter().filter_map(|index| self.history.op(*index));
-                let mut nodes: BTreeSet<_> =
+                let mut nodes: SmallSet<_> =
                     ops.filter_map(|op| op.node.as_ref()?.parse().ok()).chain(node).collect();
                 if nodes.is_empty() {
                     nodes.extend(&self.nodes);

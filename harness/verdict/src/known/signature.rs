@@ -1,10 +1,10 @@
 //! The signature of a finding: the conditions that identify it, and the `[[known]]` entry that would accept
 //! it.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 
 use rashomon_checkers::custom::MODEL;
-use rashomon_core::{Anomaly, FaultKind, NodePhase, Value};
+use rashomon_core::{Anomaly, FaultKind, NodePhase, SmallMap, SmallSet, Value};
 use rashomon_plan::KnownEntry;
 use rashomon_results::{VERIFY_FAILED, assertions, cause, failed_test};
 
@@ -160,7 +160,7 @@ fn plain(pattern: &str) -> String {
 /// names the one that most occurrences with the same symptom share.
 pub(super) fn suggest(all: &[Occurrence], has_several_roles: bool) -> Vec<Signature> {
     let signatures: Vec<Signature> = all.iter().map(Signature::without_fault).collect();
-    let mut votes = BTreeMap::<_, usize>::new();
+    let mut votes = SmallMap::<_, usize>::new();
     for (found, signature) in all.iter().zip(&signatures).filter(|(found, _)| found.entry.is_none()) {
         for fault in candidates(found).map(Some).chain(candidates(found).next().is_none().then_some(None)) {
             *votes.entry((signature, fault)).or_default() += 1;
@@ -199,7 +199,7 @@ pub(super) fn suggest(all: &[Occurrence], has_several_roles: bool) -> Vec<Signat
 
 /// The faults that an entry for this occurrence may name.
 fn candidates(found: &Occurrence) -> impl Iterator<Item = FaultKind> {
-    let kinds: BTreeSet<FaultKind> = found.acceptable.iter().map(|(kind, _)| *kind).collect();
+    let kinds: SmallSet<FaultKind> = found.acceptable.iter().map(|(kind, _)| *kind).collect();
     kinds.into_iter()
 }
 

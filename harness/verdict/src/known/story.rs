@@ -1,10 +1,10 @@
 //! Describes what led to a finding: the faults before it, and the lines that were new in the logs.
 
 use std::cmp::Reverse;
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::time::Duration;
 
-use rashomon_core::{HARNESS_LOG_PREFIX, Kind, NodeId, SilentConnection, Time};
+use rashomon_core::{HARNESS_LOG_PREFIX, Kind, NodeId, SilentConnection, SmallMap, Time};
 use rashomon_plan::secrets;
 use rashomon_results::logs::without_colours;
 use rashomon_results::{counted, is_error, quotes};
@@ -185,7 +185,7 @@ impl Triage<'_> {
     /// the last period and not in the first.
     fn tallies(&self, node: NodeId, ends: [Time; 3], healed: Time) -> Vec<Tally> {
         let late = healed + AFTERMATH.max(ends[2].since(healed) / 2);
-        let mut all = BTreeMap::<String, Tally>::new();
+        let mut all = SmallMap::<String, Tally>::new();
         self.evidence.for_each_line(node, &mut |time, line| {
             let line = without_colours(line);
             let is_frame = rashomon_core::is_backtrace(&line) || is_traceback_heading(&line);

@@ -3,14 +3,14 @@
 use std::borrow::Cow;
 use std::collections::BTreeMap;
 
-use rashomon_core::{Kind, NodeId};
+use rashomon_core::{Kind, NodeId, SmallMap};
 
 use super::{SampleResult, Tally, has_worked};
 
 /// The first attempts of requests.
 #[derive(Debug, Default)]
 pub struct Attempts {
-    by_operation: BTreeMap<Cow<'static, str>, BTreeMap<NodeId, NodeAttempts>>,
+    by_operation: BTreeMap<Cow<'static, str>, SmallMap<NodeId, NodeAttempts>>,
 }
 
 /// The attempts of one operation at one node.
@@ -33,7 +33,7 @@ impl Attempts {
 
     /// Whether some nodes execute this operation, and others never do, as followers refuse writes.
     pub fn has_followers(&self, operation: &str) -> bool {
-        let nodes = || self.by_operation.get(operation).into_iter().flat_map(BTreeMap::values);
+        let nodes = || self.by_operation.get(operation).into_iter().flat_map(|nodes| nodes.values());
         nodes().any(|node| has_worked(node.all)) && !nodes().all(|node| has_worked(node.all))
     }
 

@@ -1,13 +1,13 @@
 //! How well each signal, such as requests or a health check, worked before the first fault.
 
-use std::collections::BTreeMap;
+use rashomon_core::SmallMap;
 
 use super::{SampleResult, Signal, Tally};
 use crate::thresholds::MAX_UNRELIABLE_SHARE;
 
 /// The results of each signal in the baseline.
 #[derive(Clone, Debug, Default)]
-pub struct SignalBaseline(BTreeMap<Signal, Tally>);
+pub struct SignalBaseline(SmallMap<Signal, Tally>);
 
 impl SignalBaseline {
     /// Counts a result.

@@ -19,11 +19,10 @@ fn plan(info: &SystemInfo) -> Plan {
 }
 
 fn with_faults(random: Random) -> Plan {
-    plan(&SYSTEM)
-        .forged_for_test(|new| {
-            Arc::make_mut(&mut new.system).roles[0].operational_faults.clone_from(&random.kinds);
-            new.nemesis = Nemesis::Random(random);
-        })
+    plan(&SYSTEM).forged_for_test(|new| {
+        Arc::make_mut(&mut new.system).roles[0].operational_faults.clone_from(&random.kinds);
+        new.nemesis = Nemesis::Random(random);
+    })
 }
 
 fn rules(plan: &Plan) -> Rules {
@@ -122,8 +121,7 @@ fn the_invariants_that_a_run_does_not_check_are_skipped() {
     let system = Arc::new(System::new(SystemKind::Reference(AnySystem::of::<Idle>()), &SYSTEM));
     let checked = &system.invariants()[..1];
     assert_eq!(
-        Rules::of(&plan(&SYSTEM).forged_for_test(|new| new.system = system), &[], checked)
-            .skipped_invariants,
+        Rules::of(&plan(&SYSTEM).forged_for_test(|new| new.system = system), &[], checked).skipped_invariants,
         ["timely"]
     );
 }

@@ -13,9 +13,7 @@ mod moments;
 mod rows;
 pub(super) mod state;
 
-use std::collections::BTreeMap;
-
-use rashomon_core::{Anomaly, FaultId, History, NodeId, Time, TraceEvent, Value};
+use rashomon_core::{Anomaly, FaultId, History, NodeId, SmallMap, Time, TraceEvent, Value};
 use rashomon_results::anomalies::moment;
 use rashomon_results::describe::Pair;
 use rashomon_results::faults::FaultSpan;
@@ -47,7 +45,7 @@ const MAX_EXACT: f64 = 9_007_199_254_740_991.0;
 #[derive(Debug, Serialize)]
 pub(crate) struct Data {
     end: u64,
-    nodes: BTreeMap<NodeId, moments::Node>,
+    nodes: SmallMap<NodeId, moments::Node>,
     anomalies: Vec<moments::Window>,
     trails: Vec<moments::Trail>,
     faults: Vec<Fault>,

@@ -1,8 +1,6 @@
 //! The nodes, the anomalies and their trails, as the scripts of the stepper need them.
 
-use std::collections::BTreeMap;
-
-use rashomon_core::{Anomaly, NodeId};
+use rashomon_core::{Anomaly, NodeId, SmallMap};
 use rashomon_results::Blame;
 use rashomon_results::anomalies::moment;
 use rashomon_results::describe;
@@ -47,7 +45,7 @@ pub(super) fn trails(trails: &Trails) -> Vec<Trail> {
     trails.all.iter().map(|one| trail(&one.subject)).collect()
 }
 
-pub(super) fn nodes(parts: &Parts<'_>) -> BTreeMap<NodeId, Node> {
+pub(super) fn nodes(parts: &Parts<'_>) -> SmallMap<NodeId, Node> {
     let names = parts.names();
     let counted = parts.network.iter().flat_map(|network| &network.nodes).map(|report| report.node);
     let node = |id| (id, Node { name: describe::clean(&names.of(id), 40), role: parts.role(id) });

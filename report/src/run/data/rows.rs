@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use rashomon_core::{History, Process};
+use rashomon_core::{History, OrderBy, Process};
 use serde::{Serialize, Serializer};
 
 /// Maximum number of rows drawn.
@@ -127,7 +127,7 @@ fn by_thread(ranges: &BTreeMap<u64, Range>, threads: u64) -> Option<BTreeMap<u64
 /// Each process gets the first row that is free at its start.
 fn by_free_row(ranges: &BTreeMap<u64, Range>) -> BTreeMap<u64, usize> {
     let mut order: Vec<(&u64, &Range)> = ranges.iter().collect();
-    order.sort_by_key(|(_, range)| range.0);
+    order.order_by_key(|(_, range)| range.0);
     let mut free_at: BTreeSet<(u64, usize)> = BTreeSet::new();
     let mut rows = 0;
     let mut of = BTreeMap::new();

@@ -3,7 +3,7 @@
 
 use std::cmp::Reverse;
 
-use rashomon_core::{Anomaly, Lane, LaneState, RecordedView, Time, Value};
+use rashomon_core::{Anomaly, Lane, LaneState, OrderBy, RecordedView, Time, Value};
 use rashomon_results::describe;
 use serde::Serialize;
 
@@ -72,7 +72,7 @@ pub(crate) fn shown<'a>(parts: &Parts<'a>) -> Vec<ShownView<'a>> {
         let all = view.lanes.iter().filter(|lane| !lane.changes.is_empty());
         let mut lanes: Vec<ShownLane<'_>> = all.map(|lane| ShownLane::new(lane, &anomalies)).collect();
         let hidden = view.left_out + lanes.len().saturating_sub(MAX_LANES) as u64;
-        lanes.sort_by_key(|shown| Reverse((shown.is_named, shown.changes.last().map(|(at, _)| *at))));
+        lanes.order_by_key(|shown| Reverse((shown.is_named, shown.changes.last().map(|(at, _)| *at))));
         lanes.truncate(MAX_LANES);
         lanes.sort_by_cached_key(|shown| numbered(shown.subject));
         ShownView { view, lanes, hidden }

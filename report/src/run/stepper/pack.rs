@@ -11,7 +11,7 @@ use std::ops::Range;
 use base64::prelude::{BASE64_STANDARD, Engine};
 use flate2::Compression;
 use flate2::write::GzEncoder;
-use rashomon_core::{Map, NodeId, Time, Trace, TraceEvent, Value};
+use rashomon_core::{Map, NodeId, SmallMap, Time, Trace, TraceEvent, Value};
 use rashomon_results::store::redact;
 use rashomon_results::trails::{Follower, TrailSet, Trails};
 use serde::Serialize;
@@ -115,7 +115,7 @@ fn write_gap(events: &[Entry<'_>], room: usize, lines: &mut Vec<u8>) -> u64 {
 /// Writes the states that are known after `events`, if they fit in `room` bytes.
 fn write_states(events: &[Entry<'_>], room: usize, lines: &mut Vec<u8>) {
     let Some(at) = events.last().map(|(event, _)| event.at()) else { return };
-    let mut states: BTreeMap<NodeId, Map<String, Value>> = BTreeMap::new();
+    let mut states: SmallMap<NodeId, Map<String, Value>> = SmallMap::new();
     for (event, _) in events {
         match event {
             TraceEvent::State { node, fields, full: true, .. } => drop(states.insert(*node, fields.clone())),

@@ -1,7 +1,7 @@
 //! The sentences with which a comparison begins: what differs, by how much, and how certain that is.
 
-use rashomon_core::Validity;
 use rashomon_core::figure::Better;
+use rashomon_core::{OrderBy, Validity};
 
 use super::baseline::Baseline;
 use super::changes::{Change, Findings};
@@ -52,7 +52,7 @@ impl Comparison {
                 (valid != Validity::Valid).then(|| (valid, format!("{word}: {column}, {fault}: {summary}."))),
             );
         }
-        failures.sort_by_key(|(valid, _)| std::cmp::Reverse(*valid));
+        failures.order_by_key(|(valid, _)| std::cmp::Reverse(*valid));
         failures.into_iter().map(|(_, line)| line).collect()
     }
 
@@ -141,7 +141,7 @@ impl Comparison {
         };
         let mut cells: Vec<&Median<'_>> = row.cells.iter().collect();
         let badness = |cell: &Median<'_>| sign * cell.estimate.median.value;
-        cells.sort_by(|one, other| badness(one).total_cmp(&badness(other)));
+        cells.order_by(|one, other| badness(one).total_cmp(&badness(other)));
         let (worst, others) = cells.split_last().filter(|_| cells.len() > 2)?;
         let best = others.iter().find(|cell| !self.has_bug(cell.condition()))?;
         let [best, worst] =
@@ -175,7 +175,7 @@ impl Comparison {
             }
         };
         let mut gaps: Vec<Gap> = pairs.iter().map(gap).collect();
-        gaps.sort_by(|one, other| other.contrast.weight().total_cmp(&one.contrast.weight()));
+        gaps.order_by(|one, other| other.contrast.weight().total_cmp(&one.contrast.weight()));
         gaps
     }
 }

@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use rashomon_core::{OrderBy, SmallMap, SmallSet};
 use serde::Serialize;
 
 use super::baseline::{Baseline, EarlierRun, MAX_TEXT, name};
@@ -83,8 +84,9 @@ impl Comparison {
                 contrast: Contrast::new(&row.quantity, earlier, cell.sample(&row.quantity), tested),
             });
         }
-        changes.sort_by(|one, other| other.contrast.weight().total_cmp(&one.contrast.weight()));
-        changes.sort_by_key(|change| change.contrast.is_clear() && change.contrast.is_better() == Some(true));
+        changes.order_by(|one, other| other.contrast.weight().total_cmp(&one.contrast.weight()));
+        changes
+            .order_by_key(|change| change.contrast.is_clear() && change.contrast.is_better() == Some(true));
         changes
     }
 
@@ -126,8 +128,8 @@ impl Comparison {
 
     /// Each option or version that differs from the baseline: `election-min 300 → 600`.
     pub(super) fn changed_options(&self, baseline: &Baseline) -> Vec<String> {
-        let mut changed = BTreeMap::<_, BTreeSet<String>>::new();
-        let mut subjects = BTreeSet::new();
+        let mut changed = SmallMap::<_, SmallSet<String>>::new();
+        let mut subjects = SmallSet::new();
         for runs in self.conditions() {
             let earlier: Vec<&EarlierRun> =
                 baseline.runs.iter().filter(|run| run.matches(&runs[0].condition)).collect();
@@ -139,7 +141,7 @@ impl Comparison {
                 subjects.insert(subject);
             }
         }
-        let show = |([name, earlier, now], own): ([String; 3], BTreeSet<String>)| {
+        let show = |([name, earlier, now], own): ([String; 3], SmallSet<String>)| {
             let place = (own != subjects).then(|| format!(" for {}", listed(&Vec::from_iter(own))));
             format!("{name} {earlier} → {now}{}", place.unwrap_or_default())
         };
@@ -204,7 +206,7 @@ impl Baseline {
 fn measured<'a>(
     runs: impl Iterator<Item = (String, &'a BTreeMap<String, Reading>)>,
 ) -> BTreeMap<String, BTreeMap<&'a str, bool>> {
-    let mut groups = BTreeMap::<String, (usize, BTreeMap<&str, usize>)>::new();
+    let mut groups = SmallMap::<String, (usize, SmallMap<&str, usize>)>::new();
     let unshown = Metric::P99.to_string();
     for (name, readings) in runs {
         let (total, counts) = groups.entry(name).or_default();
@@ -213,7 +215,7 @@ fn measured<'a>(
             *counts.entry(key).or_default() += 1;
         }
     }
-    let of_group = |(name, (total, counts)): (String, (usize, BTreeMap<&'a str, usize>))| {
+    let of_group = |(name, (total, counts)): (String, (usize, SmallMap<&'a str, usize>))| {
         (name, counts.into_iter().map(|(key, count)| (key, count == total)).collect())
     };
     groups.into_iter().map(of_group).collect()

@@ -1,8 +1,8 @@
 //! What a reader must know to trust the table: how its columns differ, what was checked, and what went wrong.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 
-use rashomon_core::{RoleInfo, Validity};
+use rashomon_core::{OrderBy, RoleInfo, SmallMap, Validity};
 
 use super::{Comparison, MeasuredRun, Size, grouped};
 use crate::model::measurement::LEADER;
@@ -218,7 +218,7 @@ impl Comparison {
     fn failures(&self) -> Vec<String> {
         let mut failed: Vec<&MeasuredRun> =
             self.runs.iter().filter(|run| run.validity() != Validity::Valid).collect();
-        failed.sort_by_key(|run| std::cmp::Reverse(run.valid));
+        failed.order_by_key(|run| std::cmp::Reverse(run.valid));
         let remark = |MeasuredRun { condition, seed, valid, summary, .. }: &MeasuredRun| {
             let (subject, summary) = (self.subject(condition), describe::clean(summary, 300));
             format!("{subject}, {}, seed {seed} is {valid}: {summary}", condition.fault)
@@ -297,7 +297,7 @@ fn have_same_roles(one: &[&MeasuredRun], other: &[&MeasuredRun]) -> bool {
 
 /// The roles that a fault has hit, in words: `leader + 2 followers`.
 pub(super) fn show_targets(targets: &[String]) -> Option<String> {
-    let mut counts = BTreeMap::<&String, usize>::new();
+    let mut counts = SmallMap::<&String, usize>::new();
     for role in targets {
         *counts.entry(role).or_default() += 1;
     }

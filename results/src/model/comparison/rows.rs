@@ -1,7 +1,6 @@
 //! The medians of a comparison as data. Tables, plots and `comparison.json` are made from these rows.
 
-use std::collections::BTreeSet;
-
+use rashomon_core::SmallSet;
 use rashomon_core::figure::Unit;
 use serde::Serialize;
 
@@ -91,7 +90,7 @@ impl Comparison {
                 next = known.unwrap_or(next) + 1;
             }
         }
-        let metrics: BTreeSet<Metric> =
+        let metrics: SmallSet<Metric> =
             self.runs.iter().flat_map(|run| run.measurement.readings.keys().copied()).collect();
         metrics.into_iter().map(Metric::quantity).chain(figures.into_iter().cloned()).collect()
     }

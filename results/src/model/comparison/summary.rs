@@ -1,9 +1,9 @@
 //! The table of medians, as the terminal, Markdown and the page show it.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 
-use rashomon_core::Validity;
 use rashomon_core::figure::Better;
+use rashomon_core::{OrderBy, SmallMap, Validity};
 
 use super::rows::{Median, Row, STEADY};
 use super::statistics::Difference;
@@ -125,7 +125,7 @@ impl Comparison {
             sections.push((rows[0].heading(), lines));
         }
         // The results of the faults are what a reader looks for.
-        sections.sort_by_key(|(heading, _)| heading == STEADY);
+        sections.order_by_key(|(heading, _)| heading == STEADY);
         Summary {
             title,
             columns: columns.into_iter().map(|runs| (heading(&runs[0].condition), runs)).collect(),
@@ -218,7 +218,7 @@ impl Cell {
 
     /// The results of some runs in words. If they differ, each has the number of its runs.
     fn words(results: &[String]) -> Cell {
-        let mut counts = BTreeMap::<&str, usize>::new();
+        let mut counts = SmallMap::<&str, usize>::new();
         for result in results {
             *counts.entry(result).or_default() += 1;
         }

@@ -2,9 +2,9 @@
 
 mod recorded;
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 
-use rashomon_core::{Disruption, Family, Fault, FaultId, FaultKind, Impact, NodeId, Time};
+use rashomon_core::{Disruption, Family, Fault, FaultId, FaultKind, Impact, NodeId, OrderBy, SmallSet, Time};
 use serde_json::Value;
 
 use crate::store::{ScheduleEntry, ScheduleEvent};
@@ -88,7 +88,7 @@ pub use recorded::recorded;
 /// cluster that the schedule may not mention.
 pub fn spans(entries: &[ScheduleEntry], known: impl IntoIterator<Item = NodeId>) -> Vec<FaultSpan> {
     let mentioned = all_nodes(entries);
-    let nodes: BTreeSet<NodeId> = mentioned.iter().copied().chain(known).collect();
+    let nodes: SmallSet<NodeId> = mentioned.iter().copied().chain(known).collect();
     let mut spans: BTreeMap<FaultId, FaultSpan> = BTreeMap::new();
     for entry in entries {
         let span = spans.entry(entry.id).or_insert_with(|| FaultSpan {
@@ -137,14 +137,14 @@ pub fn spans(entries: &[ScheduleEntry], known: impl IntoIterator<Item = NodeId>)
         }
     }
     let mut spans: Vec<FaultSpan> = spans.into_values().collect();
-    spans.sort_by_key(|span| (span.from, span.id));
+    spans.order_by_key(|span| (span.from, span.id));
     spans
 }
 
 /// Every node that the schedule mentions.
-fn all_nodes(entries: &[ScheduleEntry]) -> BTreeSet<NodeId> {
+fn all_nodes(entries: &[ScheduleEntry]) -> SmallSet<NodeId> {
     let disruptions = entries.iter().filter_map(|entry| entry.disruption.as_ref());
-    let mut nodes: BTreeSet<NodeId> = disruptions.flat_map(Disruption::mentioned_nodes).collect();
+    let mut nodes: SmallSet<NodeId> = disruptions.flat_map(Disruption::mentioned_nodes).collect();
     nodes.remove(&NodeId::CLIENTS);
     nodes
 }
@@ -165,7 +165,7 @@ fn planned(fault: &Fault) -> String {
     text
 }
 
-fn targets(disruption: &Disruption, nodes: &BTreeSet<NodeId>) -> Vec<NodeId> {
+fn targets(disruption: &Disruption, nodes: &SmallSet<NodeId>) -> Vec<NodeId> {
     match disruption {
         Disruption::Links { links, .. } => common_nodes(links),
         // The nodes that leave the cluster, even for a while.

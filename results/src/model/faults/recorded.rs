@@ -4,7 +4,7 @@
 //! actions: one starts it and one ends it. Their names only follow conventions, and this module knows the
 //! usual ones. An action without a known counterpart is a short fault, from its start until it is done.
 
-use rashomon_core::{FaultId, History, Kind, Op, Process};
+use rashomon_core::{FaultId, History, Kind, Op, OrderBy, Process};
 
 use super::FaultSpan;
 use crate::store::ScheduleEvent;
@@ -120,7 +120,7 @@ pub fn recorded(history: &History) -> Vec<FaultSpan> {
         pending = Some((op, effect));
     }
     spans.extend(open);
-    spans.sort_by_key(|span| (span.from, span.id));
+    spans.order_by_key(|span| (span.from, span.id));
     spans
 }
 

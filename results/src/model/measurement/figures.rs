@@ -5,7 +5,7 @@ use std::ops::Range;
 use std::time::Duration;
 
 use rashomon_core::figure::{Figures, Period, Sample, Statistic};
-use rashomon_core::{Anomaly, Time, Value};
+use rashomon_core::{Anomaly, SmallMap, Time, Value};
 use serde::{Deserialize, Serialize};
 
 use super::observations::Curve;
@@ -20,7 +20,7 @@ pub const LEADER: &str = "leader";
 pub struct Measurement {
     /// The reading of each metric that could be measured.
     #[serde(flatten)]
-    pub readings: BTreeMap<Metric, Reading>,
+    pub readings: SmallMap<Metric, Reading>,
     /// The figures that were observed.
     pub figures: Vec<Measured>,
     /// The results that are words, by name.

@@ -3,7 +3,7 @@
 use std::ops::Range;
 use std::time::Duration;
 
-use rashomon_core::Time;
+use rashomon_core::{OrderBy, Time};
 
 use super::{OutageTracker, Reading, Request, min_outage};
 
@@ -46,7 +46,7 @@ impl Service {
             events.push((request.due, None));
             events.extend(request.ended.filter(|ended| *ended <= end).map(|ended| (ended, Some(request))));
         }
-        events.sort_by_key(|(at, _)| *at);
+        events.order_by_key(|(at, _)| *at);
         let mut tracker = OutageTracker::default();
         let mut ended = Vec::new();
         for (at, completed) in events {

@@ -4,7 +4,7 @@
 //! counts only with the right *label*, which is the word before it. `key: 3`, `"key":"3"` and `job_id=3`
 //! mention a key. So does `SET 3 17` if 17 was written to key 3. `term 3` and `key 31` do not.
 
-use std::collections::BTreeMap;
+use rashomon_core::SmallMap;
 
 use super::TrailSet;
 
@@ -21,7 +21,7 @@ const VALUE_LABELS: [&str; 6] = ["value", "val", "v", "to", "element", "message"
 
 /// The words that trails look for.
 #[derive(Debug, Default)]
-pub(super) struct Mentions(BTreeMap<String, Vec<Rule>>);
+pub(super) struct Mentions(SmallMap<String, Vec<Rule>>);
 
 #[derive(Debug, PartialEq)]
 struct Rule {

@@ -11,12 +11,11 @@ mod trails;
 #[cfg(test)]
 mod tests;
 
-use std::collections::BTreeMap;
 use std::fs::{self, File};
 use std::io::{self, Read, Seek, SeekFrom, Write};
 use std::path::PathBuf;
 
-use rashomon_core::{History, Map, NodeId, Time, Trace, TraceEvent, Value, format};
+use rashomon_core::{History, Map, NodeId, SmallMap, Time, Trace, TraceEvent, Value, format};
 
 use super::redaction::write_redacted;
 use super::{RunFolder, StoreError, folder, journal};
@@ -80,7 +79,7 @@ pub struct TraceWriter {
     /// How many more bytes of landmarks can be kept for gaps.
     landmark_room: usize,
     /// The latest state of each node, if it is known.
-    states: BTreeMap<NodeId, Map<String, Value>>,
+    states: SmallMap<NodeId, Map<String, Value>>,
     anomalies: Vec<Time>,
     trails: Trails,
 }
@@ -97,7 +96,7 @@ impl TraceWriter {
             current: Block::after(Time::ZERO),
             waiting: Vec::new(),
             landmark_room: limit as usize / 4,
-            states: BTreeMap::new(),
+            states: SmallMap::new(),
             anomalies: Vec::new(),
             trails: Trails::default(),
         })
@@ -156,7 +155,7 @@ impl TraceWriter {
     }
 
     /// The latest state of each node that runs and describes itself.
-    pub fn states(&self) -> &BTreeMap<NodeId, Map<String, Value>> {
+    pub fn states(&self) -> &SmallMap<NodeId, Map<String, Value>> {
         &self.states
     }
 

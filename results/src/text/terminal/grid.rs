@@ -44,7 +44,8 @@ impl Page {
     /// Adds the result, the longest outage, the finding and the report of each system.
     pub(super) fn grades(&mut self, grid: &Grid<'_>) {
         let name = |row: &Row<'_>| describe::clean(row.system, 40);
-        let widest = grid.rows.iter().map(|row| measure_text_width(&name(row))).fold("system".len(), usize::max);
+        let widest =
+            grid.rows.iter().map(|row| measure_text_width(&name(row))).fold("system".len(), usize::max);
         self.blank();
         self.line(self.paint.faint(&format!("  {:widest$}  {:8}  {}", "system", "result", grades::OUTAGE)));
         for row in &grid.rows {
@@ -94,7 +95,8 @@ impl Page {
         }
         for (row, system) in grid.rows.iter().zip(systems) {
             let result = self.paint.validity(row.status, &format!("{:8}", row.word(row.status)));
-            let mut text = format!("  {}  {result}  {:>5}  ", Align::Left.pad(&system, widest), row.cases.len());
+            let mut text =
+                format!("  {}  {result}  {:>5}  ", Align::Left.pad(&system, widest), row.cases.len());
             let mut end = 0;
             for (at, kind) in positions.iter().zip(&grid.faults) {
                 let Some(cell) = row.cell(*kind) else { continue };

@@ -3,7 +3,7 @@
 use std::cmp::Reverse;
 use std::path::Path;
 
-use rashomon_core::Validity;
+use rashomon_core::{OrderBy, Validity};
 
 use super::page::{Page, Style};
 use super::run::Shown;
@@ -129,7 +129,7 @@ impl Page {
             case.valid != Validity::Valid && case.findings.is_empty() && (!case.vacuous || is_reason)
         };
         let mut others: Vec<&Case> = suite.cases.iter().filter(is_listed).collect();
-        others.sort_by_key(|case| (case.vacuous, Reverse(case.valid)));
+        others.order_by_key(|case| (case.vacuous, Reverse(case.valid)));
         for case in others.iter().take(limit) {
             self.bullet("", &format!("{}: {}", case.name, case.summary));
             self.place("again", case.info.again());

@@ -98,8 +98,7 @@ impl Table {
         let widths: Vec<usize> = (0..last).map(widest).collect();
         let before = indent + widths.iter().map(|width| width + 2).sum::<usize>();
         let room = width.saturating_sub(before);
-        let longest_word =
-            cells(last).flat_map(|text| text.split(' ')).map(measure_text_width).max();
+        let longest_word = cells(last).flat_map(|text| text.split(' ')).map(measure_text_width).max();
         let is_below = widest(last) > room.saturating_mul(MAX_LINES) || longest_word > Some(room);
         let (margin, room) =
             if is_below { (indent + 4, width.saturating_sub(indent + 4)) } else { (before, room) };

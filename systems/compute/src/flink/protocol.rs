@@ -1,8 +1,6 @@
 //! Records, checkpoints, messages, requests and probes.
 
-use std::collections::BTreeMap;
-
-use rashomon_core::{Context, NodeId, Protocol, variant_name};
+use rashomon_core::{Context, NodeId, Protocol, SmallMap, variant_name};
 use rashomon_kit::files::{FileMessage, FileRecord, to_line};
 use rashomon_kit::{EpochId, names};
 use serde::{Deserialize, Serialize};
@@ -99,7 +97,7 @@ pub struct Split {
 
 /// The offset of each partition: `{0: 17, 3: 9}`.
 pub(super) fn offsets(splits: &[Split]) -> String {
-    let offsets: BTreeMap<_, _> = splits.iter().map(|split| (split.partition, split.offset)).collect();
+    let offsets: SmallMap<_, _> = splits.iter().map(|split| (split.partition, split.offset)).collect();
     format!("{offsets:?}")
 }
 

@@ -9,7 +9,7 @@ mod stream;
 
 use std::panic::{AssertUnwindSafe, catch_unwind};
 
-use rashomon_core::{panic_message};
+use rashomon_core::panic_message;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 

@@ -6,7 +6,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use rashomon_core::{Invariant, NodeId, Time};
+use rashomon_core::{Invariant, NodeId, SmallMap, Time};
 use rashomon_kit::kv::Fingerprint;
 use rashomon_kit::{Claims, all_equal, remember};
 
@@ -189,7 +189,7 @@ fn one_value_per_ballot() -> Invariant<Probe> {
 }
 
 fn promises_never_fall() -> Invariant<Probe> {
-    let mut promised: BTreeMap<NodeId, Ballot> = BTreeMap::new();
+    let mut promised: SmallMap<NodeId, Ballot> = SmallMap::new();
     Invariant::new(
         "promises-never-fall",
         "the ballot that an acceptor has promised never falls, also when it restarts (2.2, 2.5)",
@@ -213,7 +213,7 @@ fn promises_never_fall() -> Invariant<Probe> {
 }
 
 fn nothing_below_promise() -> Invariant<Probe> {
-    let mut promised: BTreeMap<NodeId, Ballot> = BTreeMap::new();
+    let mut promised: SmallMap<NodeId, Ballot> = SmallMap::new();
     Invariant::new(
         "nothing-below-promise",
         "an acceptor accepts a proposal only if it has not promised a higher ballot (P1a, 2.2)",
@@ -235,10 +235,10 @@ fn nothing_below_promise() -> Invariant<Probe> {
 /// restart of the acceptor.
 fn answers_survive() -> Invariant<Probe> {
     // What each acceptor reports: the highest ballot that it promised, and the last slot of which it knows.
-    let mut acceptors: BTreeMap<NodeId, (Ballot, Slot)> = BTreeMap::new();
+    let mut acceptors: SmallMap<NodeId, (Ballot, Slot)> = SmallMap::new();
     // What others counted: a promise of a ballot, or a vote for a slot.
     let mut counted: Claims<(Ballot, Slot)> = Claims::default();
-    let mut latest: BTreeMap<NodeId, (Ballot, Slot, Time)> = BTreeMap::new();
+    let mut latest: SmallMap<NodeId, (Ballot, Slot, Time)> = SmallMap::new();
     Invariant::new(
         "answers-survive",
         "an acceptor has promised and accepted what others count, and remembers it when it restarts (2.5)",
@@ -347,7 +347,7 @@ fn states_agree() -> Invariant<Probe> {
 }
 
 fn applied_in_order() -> Invariant<Probe> {
-    let mut applied: BTreeMap<NodeId, Slot> = BTreeMap::new();
+    let mut applied: SmallMap<NodeId, Slot> = SmallMap::new();
     Invariant::new(
         "applied-in-order",
         "a node applies the slots in order, and its state never goes back (3)",
@@ -378,7 +378,7 @@ fn applied_in_order() -> Invariant<Probe> {
 fn progress_is_kept() -> Invariant<Probe> {
     // For each node: its last snapshot, its last applied slot, and the later slots that it knows to be
     // chosen.
-    let mut nodes: BTreeMap<NodeId, (Slot, Slot, BTreeSet<Slot>)> = BTreeMap::new();
+    let mut nodes: SmallMap<NodeId, (Slot, Slot, BTreeSet<Slot>)> = SmallMap::new();
     Invariant::new(
         "progress-is-kept",
         "a node applies a chosen value as soon as it has all earlier ones, and restarts with its last snapshot (3)",

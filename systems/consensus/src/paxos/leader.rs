@@ -4,10 +4,10 @@
 //! the state at a position that was taken after the request arrived. This costs a round of phase 2, and needs
 //! no lease or clock.
 
-use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::collections::{BTreeMap, VecDeque};
 
 use rashomon_core::rpc::{ErrorCode, RpcError};
-use rashomon_core::{NodeId, Ticket};
+use rashomon_core::{NodeId, SmallSet, Ticket};
 use rashomon_kit::kv::{Ask, Proposal, Query, Request};
 use tracing::{info, warn};
 
@@ -38,7 +38,7 @@ const MAX_REPEATED: usize = 256;
 struct Open {
     value: Value,
     /// The acceptors that have accepted the value.
-    accepted: BTreeSet<NodeId>,
+    accepted: SmallSet<NodeId>,
     /// Whether it was proposed before the latest heartbeat, so that the next one repeats it.
     due: bool,
 }
@@ -65,7 +65,7 @@ pub(super) struct Leadership {
     /// Requests that are not proposed yet, because too many slots are open.
     queue: VecDeque<(Ticket, Request)>,
     /// The acceptors that answered since the last check of the quorum.
-    active: BTreeSet<NodeId>,
+    active: SmallSet<NodeId>,
     /// The last applied slot at the last check.
     applied_before: Option<Slot>,
     /// The number of heartbeats. It chooses the node to ask for slots that the leader must learn.
@@ -122,7 +122,7 @@ impl PaxosNode {
             open: BTreeMap::new(),
             waiting: BTreeMap::new(),
             queue: VecDeque::new(),
-            active: BTreeSet::new(),
+            active: SmallSet::new(),
             applied_before: None,
             heartbeats: 0,
         });
@@ -145,7 +145,7 @@ impl PaxosNode {
             let (slot, origin) = (*slot, value.origin);
             let adopted = votes.get(&slot).map(|vote| vote.ballot);
             cx.probe(Probe::Propose { slot, ballot, origin, value: value.clone(), adopted });
-            let open = Open { value: value.clone(), accepted: BTreeSet::new(), due: false };
+            let open = Open { value: value.clone(), accepted: SmallSet::new(), due: false };
             leadership.open.insert(slot, open);
         }
         for (first, values) in batches(proposed.iter().map(|(slot, value)| (*slot, value))) {

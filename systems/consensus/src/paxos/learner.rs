@@ -6,11 +6,11 @@
 //! votes must continue to say that these slots are chosen: to a new leader, silence would mean that they are
 //! free.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use rashomon_core::NodeId;
 use rashomon_core::rpc::{ErrorCode, RpcError};
+use rashomon_core::{NodeId, SmallMap, SmallSet};
 use rashomon_kit::kv::{Machine, Received, RestoreError, Snapshot, SnapshotChunk, SnapshotReceiver};
 use tracing::info;
 
@@ -29,7 +29,7 @@ const HORIZON: usize = 1 << 14;
 #[derive(Debug)]
 pub(super) struct Learner {
     /// The acceptors that accepted a value in each ballot, for slots that are not known to be chosen.
-    tallies: BTreeMap<Slot, BTreeMap<Ballot, BTreeSet<NodeId>>>,
+    tallies: BTreeMap<Slot, SmallMap<Ballot, SmallSet<NodeId>>>,
     /// The chosen values of all slots from the previous snapshot up to the last applied one, and perhaps of
     /// later ones.
     chosen: BTreeMap<Slot, Value>,

@@ -3,7 +3,7 @@
 
 use std::collections::BTreeMap;
 
-use rashomon_core::NodeId;
+use rashomon_core::{NodeId, SmallMap};
 use rashomon_kit::names;
 use tracing::info;
 
@@ -48,7 +48,7 @@ pub(super) enum Role {
 pub(super) struct Preparation {
     /// For each acceptor, the first slot of the next part of its promise; `None` when the promise is
     /// complete.
-    parts: BTreeMap<NodeId, Option<Slot>>,
+    parts: SmallMap<NodeId, Option<Slot>>,
     /// Whether a part has arrived since the last heartbeat, and more follow.
     has_progress: bool,
     /// Values are chosen for all slots up to here, since the proposer has applied them or an acceptor has
@@ -81,7 +81,7 @@ impl PaxosNode {
         info!("has no leader, and begins ballot {ballot}");
         cx.probe(Probe::Prepare { ballot });
         let from = self.learner.applied.next();
-        let mut parts: BTreeMap<_, _> = self.config.peers().map(|peer| (peer, Some(from))).collect();
+        let mut parts: SmallMap<_, _> = self.config.peers().map(|peer| (peer, Some(from))).collect();
         parts.insert(self.config.me, None);
         let votes = self.acceptor.votes.range(from..).map(|(slot, vote)| (*slot, vote.clone())).collect();
         let base = self.learner.applied.max(self.acceptor.base);

@@ -6,7 +6,7 @@
 
 use std::collections::BTreeMap;
 
-use rashomon_core::{Invariant, NodeId, Time};
+use rashomon_core::{Invariant, NodeId, SmallMap, Time};
 use rashomon_kit::kv::Fingerprint;
 use rashomon_kit::{Claims, all_equal, remember};
 
@@ -74,7 +74,7 @@ fn one_primary_per_view() -> Invariant<Probe> {
 }
 
 fn views_never_go_back() -> Invariant<Probe> {
-    let mut views: BTreeMap<NodeId, ViewNumber> = BTreeMap::new();
+    let mut views: SmallMap<NodeId, ViewNumber> = SmallMap::new();
     Invariant::new(
         "views-never-go-back",
         "the view of a server or of the view service never goes back, also not in a restart",
@@ -98,7 +98,7 @@ fn views_never_go_back() -> Invariant<Probe> {
 fn view_succession() -> Invariant<Probe> {
     // The latest view with its primary and backup.
     let mut latest: Option<(ViewNumber, Option<NodeId>, Option<NodeId>)> = None;
-    let mut entered: BTreeMap<NodeId, ViewNumber> = BTreeMap::new();
+    let mut entered: SmallMap<NodeId, ViewNumber> = SmallMap::new();
     let mut acknowledgements: Claims<ViewNumber> = Claims::default();
     Invariant::new(
         "view-succession",
@@ -152,7 +152,7 @@ fn view_succession() -> Invariant<Probe> {
 fn backup_complete() -> Invariant<Probe> {
     // The latest view with its backup, and for each server the latest view whose state it may have.
     let mut latest: Option<(ViewNumber, NodeId)> = None;
-    let mut restored: BTreeMap<NodeId, ViewNumber> = BTreeMap::new();
+    let mut restored: SmallMap<NodeId, ViewNumber> = SmallMap::new();
     let mut counted: Claims<ViewNumber> = Claims::default();
     Invariant::new(
         "backup-complete",
@@ -250,10 +250,10 @@ fn committed_stays() -> Invariant<Probe> {
 /// catches a backup that acknowledges an operation before it is on disk.
 fn copies_survive() -> Invariant<Probe> {
     // The last operation of each server, and the copies that primaries counted.
-    let mut ends: BTreeMap<NodeId, OpNumber> = BTreeMap::new();
+    let mut ends: SmallMap<NodeId, OpNumber> = SmallMap::new();
     let mut counted: Claims<OpNumber> = Claims::default();
     // For each server, the last committed operation that it has, and when that was known.
-    let mut latest: BTreeMap<NodeId, (OpNumber, Time)> = BTreeMap::new();
+    let mut latest: SmallMap<NodeId, (OpNumber, Time)> = SmallMap::new();
     Invariant::new(
         "copies-survive",
         "the primary and the backup have what is committed, also when they restart",
@@ -293,7 +293,7 @@ fn copies_survive() -> Invariant<Probe> {
 }
 
 fn operations_stay() -> Invariant<Probe> {
-    let mut ends: BTreeMap<NodeId, (ViewNumber, OpNumber)> = BTreeMap::new();
+    let mut ends: SmallMap<NodeId, (ViewNumber, OpNumber)> = SmallMap::new();
     Invariant::new(
         "operations-stay",
         "a server that has the state of a view loses no operation in that view, also not in a restart",
@@ -320,7 +320,7 @@ fn operations_stay() -> Invariant<Probe> {
 /// reports the times of the read, and the backup reports its acknowledgements.
 fn reads_confirmed() -> Invariant<Probe> {
     let mut arrivals: BTreeMap<(NodeId, u64), Time> = BTreeMap::new();
-    let mut acknowledged: BTreeMap<NodeId, (ViewNumber, Time)> = BTreeMap::new();
+    let mut acknowledged: SmallMap<NodeId, (ViewNumber, Time)> = SmallMap::new();
     let mut answered: Claims<(ViewNumber, Time)> = Claims::default();
     Invariant::new(
         "reads-confirmed",
@@ -371,7 +371,7 @@ fn no_wait_alone() -> Invariant<Probe> {
 /// behaviour `replaced-and-unaware` uses it to confirm that a run reached this situation.
 pub(super) fn one_believer() -> Invariant<Probe> {
     // The servers that are the primary of the last view that they have entered, and that view.
-    let mut primaries: BTreeMap<NodeId, ViewNumber> = BTreeMap::new();
+    let mut primaries: SmallMap<NodeId, ViewNumber> = SmallMap::new();
     Invariant::new(
         "one-believer",
         "at most one server at a time believes that it is the primary",

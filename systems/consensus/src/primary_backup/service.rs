@@ -4,9 +4,7 @@
 //! serves, the primary of the view before has entered that view. The primary of a view was a member of the
 //! view before. And a backup is promoted only when it reports that it has the state of the view.
 
-use std::collections::BTreeSet;
-
-use rashomon_core::{BootError, Node, NodeId};
+use rashomon_core::{BootError, Node, NodeId, SmallSet};
 use rashomon_kit::names;
 use serde_json::{Value, json};
 use tracing::{info, warn};
@@ -24,7 +22,7 @@ pub(super) struct ViewService {
     acknowledged: bool,
     /// Whether the backup of the view is complete. Not on disk, since every ping repeats it.
     complete: bool,
-    alive: BTreeSet<NodeId>,
+    alive: SmallSet<NodeId>,
 }
 
 impl ViewService {
@@ -37,7 +35,7 @@ impl ViewService {
                 return Err(BootError("the view service's log has a record of a server".to_owned()));
             }
         };
-        Ok(ViewService { config, view, acknowledged, complete: false, alive: BTreeSet::new() })
+        Ok(ViewService { config, view, acknowledged, complete: false, alive: SmallSet::new() })
     }
 
     fn mark_alive(&mut self, server: NodeId, cx: &mut Cx<'_>) {

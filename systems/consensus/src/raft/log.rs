@@ -1,8 +1,8 @@
 //! The replicated log: entries after a prefix that is discarded.
 
-use std::collections::{BTreeSet, VecDeque};
+use std::collections::VecDeque;
 
-use rashomon_core::NodeId;
+use rashomon_core::{NodeId, SmallSet};
 use rashomon_kit::kv::{Digest, Hasher, Machine};
 
 use super::protocol::{Entry, Index, Payload, Position, Prefix, Term};
@@ -47,7 +47,7 @@ pub(super) struct Log<M: StateMachine = Machine> {
     base: Prefix,
     slots: VecDeque<Slot<M>>,
     /// The configurations after the base, with their indices.
-    configurations: VecDeque<(Index, BTreeSet<NodeId>)>,
+    configurations: VecDeque<(Index, SmallSet<NodeId>)>,
 }
 
 impl<M: StateMachine> Log<M> {
@@ -57,7 +57,7 @@ impl<M: StateMachine> Log<M> {
     }
 
     /// The latest configuration, committed or not.
-    pub(super) fn members(&self) -> &BTreeSet<NodeId> {
+    pub(super) fn members(&self) -> &SmallSet<NodeId> {
         self.configurations.back().map_or(&self.base.members, |(_, members)| members)
     }
 
@@ -226,7 +226,7 @@ mod tests {
 
     #[test]
     fn the_latest_configuration_counts_and_goes_with_its_entry() {
-        let members = |count| NodeId::first(count).into_iter().collect::<BTreeSet<NodeId>>();
+        let members = |count| NodeId::first(count).into_iter().collect::<SmallSet<NodeId>>();
         let mut log = Log::starting_at(Prefix { members: members(5), ..Prefix::default() });
         let push = |log: &mut Log, payload| log.push(Entry { term: Term(1), payload });
         push(&mut log, Payload::Noop);

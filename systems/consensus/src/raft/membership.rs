@@ -23,10 +23,8 @@
 //! forever. Servers with an active leader refuse them, so it does no harm (4.2.3, 9.6). A server also answers
 //! nodes outside its configuration, because its own configuration may be out of date (4.1).
 
-use std::collections::BTreeSet;
-
 use rashomon_core::rpc::{ErrorCode, RpcError};
-use rashomon_core::{MembershipChange, NodeId, Ticket};
+use rashomon_core::{MembershipChange, NodeId, SmallSet, Ticket};
 use rashomon_kit::names;
 use tracing::{info, warn};
 
@@ -97,7 +95,7 @@ impl<M: StateMachine> RaftNode<M> {
     }
 
     /// Appends a configuration, which is active from now on.
-    fn configure(&mut self, members: BTreeSet<NodeId>, ticket: Ticket, cx: &mut Cx<'_, M>) {
+    fn configure(&mut self, members: SmallSet<NodeId>, ticket: Ticket, cx: &mut Cx<'_, M>) {
         info!("changes the members from {} to {}", names(self.log.members()), names(&members));
         let probe = Probe::Configuration {
             members: members.clone(),

@@ -1,9 +1,8 @@
 //! A node: its state and its role, and how it becomes leader (5.1, 5.2, 5.4.1; dissertation 9.6).
 
-use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use rashomon_core::{BootError, Node, NodeId, Ticket};
+use rashomon_core::{BootError, Node, NodeId, SmallSet, Ticket};
 use rashomon_kit::kv::{Machine, Snapshot, SnapshotReceiver};
 use rashomon_kit::{brief, names};
 use serde_json::{Value, json};
@@ -22,9 +21,9 @@ pub(super) enum Role<M: StateMachine> {
     /// The node follows a leader, or waits for one.
     Follower,
     /// The node asks whether it could win an election. These nodes would vote for it; it is one of them.
-    PreCandidate(BTreeSet<NodeId>),
+    PreCandidate(SmallSet<NodeId>),
     /// The node asks for votes. These nodes voted for it; it is one of them.
-    Candidate(BTreeSet<NodeId>),
+    Candidate(SmallSet<NodeId>),
     /// The node replicates its log and serves clients.
     Leader(Leadership<M>),
 }
@@ -162,7 +161,7 @@ impl<M: StateMachine> RaftNode<M> {
         if !matches!(self.role, Role::PreCandidate(_)) {
             info!("election timeout in term {}: asks for pre-votes", self.term);
         }
-        self.role = Role::PreCandidate(BTreeSet::from([self.config.me]));
+        self.role = Role::PreCandidate(SmallSet::from([self.config.me]));
         self.request_votes(cx);
         self.count_votes(cx);
     }
@@ -175,7 +174,7 @@ impl<M: StateMachine> RaftNode<M> {
         info!("starts an election for term {}; its log ends at {}", self.term, self.log.last());
         cx.probe(Probe::Candidate { term: self.term });
         cx.probe(Probe::Vote { term: self.term, candidate: me, last: self.log.last() });
-        self.role = Role::Candidate(BTreeSet::from([me]));
+        self.role = Role::Candidate(SmallSet::from([me]));
         self.reset_election_timer(cx);
         self.request_votes(cx);
         self.count_votes(cx);
@@ -198,7 +197,7 @@ impl<M: StateMachine> RaftNode<M> {
     /// Takes the next step to leadership if a majority agrees.
     fn count_votes(&mut self, cx: &mut Cx<'_, M>) {
         let has_majority =
-            |voters: &BTreeSet<NodeId>| voters.intersection(self.log.members()).count() >= self.quorum();
+            |voters: &SmallSet<NodeId>| voters.intersection(self.log.members()).count() >= self.quorum();
         match &self.role {
             Role::PreCandidate(voters) if has_majority(voters) => self.start_election(cx),
             Role::Candidate(voters) if has_majority(voters) => self.lead(cx),

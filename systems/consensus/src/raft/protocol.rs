@@ -1,10 +1,9 @@
 //! What the nodes of Raft and their clients exchange, and what a node has on disk.
 
-use std::collections::BTreeSet;
 use std::fmt;
 use std::marker::PhantomData;
 
-use rashomon_core::{Map, MembershipChange, NodeId, Protocol, Value};
+use rashomon_core::{Map, MembershipChange, NodeId, Protocol, SmallSet, Value};
 use rashomon_kit::kv::{self, Digest, Fingerprint, Machine, SnapshotChunk};
 use rashomon_kit::{debug_as_display, display_inner, names};
 use serde::{Deserialize, Serialize};
@@ -103,7 +102,7 @@ pub enum Payload<M: StateMachine = Machine> {
     Run(M::Command),
     /// A new set of members. It takes effect as soon as the entry is in a log, so applying it does nothing
     /// (dissertation 4.1).
-    Configuration(BTreeSet<NodeId>),
+    Configuration(SmallSet<NodeId>),
 }
 
 impl<M: StateMachine> fmt::Display for Payload<M> {
@@ -131,7 +130,7 @@ pub struct Prefix {
     /// The digest of all entries.
     pub chain: Digest,
     /// The configuration at the last entry.
-    pub members: BTreeSet<NodeId>,
+    pub members: SmallSet<NodeId>,
 }
 
 /// A message with its sender's term. It may be lost, delayed or repeated, so every handler is idempotent.
@@ -246,19 +245,19 @@ pub enum Probe {
     /// A node votes. Its own log ends at `last`.
     Vote { term: Term, candidate: NodeId, last: Position },
     /// A node becomes leader with these votes. Its log ends at `last`.
-    Leader { term: Term, last: Position, voters: BTreeSet<NodeId> },
+    Leader { term: Term, last: Position, voters: SmallSet<NodeId> },
     /// A node appends entries. `index` and `term` are those of the last one, and `chain` is the digest of the
     /// whole log. `members` is the configuration that the node uses from now on. A leader has had no answers
     /// from a majority for `isolated` election timeouts.
-    Append { index: Index, term: Term, chain: Digest, members: BTreeSet<NodeId>, isolated: u32 },
+    Append { index: Index, term: Term, chain: Digest, members: SmallSet<NodeId>, isolated: u32 },
     /// A node removes its entries from the index `from` on. `term` is its current term, and `commit` its
     /// commit index.
     Truncate { term: Term, from: Index, commit: Index },
     /// The leader of the term `during` commits this entry, and all before it. These nodes have it on disk.
-    Commit { index: Index, term: Term, during: Term, copies: BTreeSet<NodeId> },
+    Commit { index: Index, term: Term, during: Term, copies: SmallSet<NodeId> },
     /// A leader replaces the configuration `before`, at the index `before_index`, with `members`. `commit` is
     /// its commit index.
-    Configuration { members: BTreeSet<NodeId>, before: BTreeSet<NodeId>, before_index: Index, commit: Index },
+    Configuration { members: SmallSet<NodeId>, before: SmallSet<NodeId>, before_index: Index, commit: Index },
     /// A node applies an entry. `state` is its state afterwards.
     Apply { index: Index, term: Term, state: Fingerprint },
     /// A leader answers a read from its state after this entry. `round` is its latest round of heartbeats,
@@ -266,7 +265,7 @@ pub enum Probe {
     Read { index: Index, round: u64, answered: u64 },
     /// A node takes a snapshot up to this entry, with the digest and the configuration of the log up to
     /// there.
-    Snapshot { index: Index, term: Term, chain: Digest, members: BTreeSet<NodeId> },
+    Snapshot { index: Index, term: Term, chain: Digest, members: SmallSet<NodeId> },
     /// A node continues from a snapshot, after a start or from its leader.
     Restore { index: Index, term: Term, state: Fingerprint },
     /// The status of a node: the end of its log, and its state after the last entry that it applied.

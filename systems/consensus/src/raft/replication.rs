@@ -2,11 +2,11 @@
 //! 5.4.2).
 
 use std::cmp::Reverse;
-use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::collections::VecDeque;
 use std::sync::Arc;
 
 use rashomon_core::rpc::{ErrorCode, RpcError};
-use rashomon_core::{NodeId, Ticket};
+use rashomon_core::{NodeId, SmallMap, SmallSet, Ticket};
 use rashomon_kit::kv::SnapshotSender;
 use rashomon_kit::{few_entries, names};
 use serde_json::Value;
@@ -63,15 +63,15 @@ impl<M: StateMachine> Progress<M> {
 #[derive(Debug)]
 pub(super) struct Leadership<M: StateMachine> {
     /// The other members, and a server that is to be added.
-    pub(super) followers: BTreeMap<NodeId, Progress<M>>,
+    pub(super) followers: SmallMap<NodeId, Progress<M>>,
     /// The followers that answered since the last check of the quorum.
-    active: BTreeSet<NodeId>,
+    active: SmallSet<NodeId>,
     /// The latest round of heartbeats.
     pub(super) round: u64,
     /// The index of the entry with which its term began.
     pub(super) noop: Index,
     /// The requests that wait until an entry is applied.
-    pub(super) writes: BTreeMap<Index, Ticket>,
+    pub(super) writes: SmallMap<Index, Ticket>,
     /// The reads that wait, in the order of their rounds.
     pub(super) reads: VecDeque<PendingRead>,
     /// A server that catches up before it is added.
@@ -98,14 +98,14 @@ impl<M: StateMachine> RaftNode<M> {
     /// the leader then knows the true commit index (8).
     pub(super) fn lead(&mut self, cx: &mut Cx<'_, M>) {
         let last = self.log.last();
-        let voters = if let Role::Candidate(voters) = &self.role { voters.clone() } else { BTreeSet::new() };
+        let voters = if let Role::Candidate(voters) = &self.role { voters.clone() } else { SmallSet::new() };
         let followers = self.log.members().iter().filter(|member| **member != self.config.me);
         self.role = Role::Leader(Leadership {
             followers: followers.map(|follower| (*follower, Progress::new(last.index))).collect(),
-            active: BTreeSet::new(),
+            active: SmallSet::new(),
             round: 0,
             noop: last.index.next(),
-            writes: BTreeMap::new(),
+            writes: SmallMap::new(),
             reads: VecDeque::new(),
             catch_up: None,
         });
@@ -294,7 +294,7 @@ impl<M: StateMachine> RaftNode<M> {
     /// and the leader's `own`. A leader that is not a member does not count itself (dissertation 4.2.2).
     pub(super) fn reached_by_quorum<T: Ord + Copy>(
         &self,
-        followers: &BTreeMap<NodeId, Progress<M>>,
+        followers: &SmallMap<NodeId, Progress<M>>,
         value: impl Fn(&Progress<M>) -> T,
         own: &[T],
     ) -> T {

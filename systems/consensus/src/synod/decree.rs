@@ -1,10 +1,9 @@
 //! One decree at one node: its learner counts acceptances (2.3), and its clients wait for the result.
 
-use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use rashomon_core::rpc::RpcError;
-use rashomon_core::{NodeId, Ticket};
+use rashomon_core::{NodeId, SmallMap, Ticket};
 
 use super::acceptor::Acceptor;
 use super::bugs::ACCEPTS_COUNTED_ACROSS_BALLOTS;
@@ -31,7 +30,7 @@ pub(super) struct Decree {
 #[derive(Debug, Default)]
 struct Learner {
     /// The last acceptance that arrived from each acceptor.
-    votes: BTreeMap<NodeId, Vote>,
+    votes: SmallMap<NodeId, Vote>,
     chosen: Option<Value>,
 }
 

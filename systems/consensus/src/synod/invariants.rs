@@ -6,7 +6,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use rashomon_core::{Invariant, NodeId, Time};
+use rashomon_core::{Invariant, NodeId, SmallMap, Time};
 use rashomon_kit::{Claims, is_full, remember};
 
 use super::protocol::{Probe, Value};
@@ -214,7 +214,7 @@ fn nothing_below_promise() -> Invariant<Probe> {
 struct CountedAnswers {
     claims: Claims<KeyBallot>,
     /// For each process that has started from a snapshot, the keys that it has reported so far.
-    reported: BTreeMap<NodeId, BTreeSet<String>>,
+    reported: SmallMap<NodeId, BTreeSet<String>>,
 }
 
 impl CountedAnswers {

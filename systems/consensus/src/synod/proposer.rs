@@ -1,10 +1,9 @@
 //! The proposer: it asks what may have been chosen before it proposes a value (2.2).
 
-use std::collections::BTreeSet;
 use std::time::Duration;
 
 use rand::RngExt;
-use rashomon_core::NodeId;
+use rashomon_core::{NodeId, SmallSet};
 use rashomon_kit::names;
 use tracing::warn;
 
@@ -44,7 +43,7 @@ enum Phase {
     Waiting,
     /// Phase 1: it collects promises.
     Preparing {
-        promised: BTreeSet<NodeId>,
+        promised: SmallSet<NodeId>,
         /// Of the proposals that these acceptors have accepted, the one with the highest ballot.
         accepted: Option<Vote>,
     },
@@ -92,7 +91,7 @@ impl Decree {
     fn begin(&mut self, cx: &mut Cx<'_>) {
         let (key, ballot) = (self.key.clone(), self.next_ballot(cx));
         self.proposer.ballot = ballot;
-        self.proposer.phase = Phase::Preparing { promised: BTreeSet::new(), accepted: None };
+        self.proposer.phase = Phase::Preparing { promised: SmallSet::new(), accepted: None };
         self.promise(ballot, cx);
         cx.probe(Probe::Prepare { key: key.clone(), ballot });
         cx.broadcast(&self.config.nodes, &Message::Prepare { key, ballot });

@@ -1,9 +1,9 @@
 //! The coordinator: it accepts requests, has the participants execute them, collects the votes, and decides.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 
 use rashomon_core::rpc::{ErrorCode, RequestId, RpcError};
-use rashomon_core::{BootError, Node, NodeId, Ticket};
+use rashomon_core::{BootError, Node, NodeId, SmallMap, SmallSet, Ticket};
 use rashomon_kit::{few, few_entries, names};
 use serde_json::{Value, json};
 use tracing::{info, warn};
@@ -32,7 +32,7 @@ pub(super) struct Coordinator {
     begun: u64,
     /// The transactions without a decision. Only in memory: the coordinator presumes that a transaction which
     /// it does not know is aborted.
-    undecided: BTreeMap<TransactionId, Undecided>,
+    undecided: SmallMap<TransactionId, Undecided>,
     /// The committed transactions that some participants have not acknowledged.
     committed: BTreeMap<TransactionId, Committed>,
     sessions: Sessions,
@@ -47,9 +47,9 @@ struct Undecided {
     request: Option<RequestId>,
     /// The clients that wait for the decision.
     tickets: Vec<Ticket>,
-    participants: BTreeMap<NodeId, Stage>,
+    participants: SmallMap<NodeId, Stage>,
     /// The accounts that were read.
-    accounts: BTreeMap<AccountNumber, Account>,
+    accounts: SmallMap<AccountNumber, Account>,
 }
 
 /// How far a participant is.
@@ -66,7 +66,7 @@ enum Stage {
 struct Committed {
     request: Option<RequestId>,
     /// The participants that may not know the decision.
-    unacknowledged: BTreeSet<NodeId>,
+    unacknowledged: SmallSet<NodeId>,
 }
 
 impl Coordinator {
@@ -91,7 +91,7 @@ impl Coordinator {
                 CoordinatorRecord::End(transaction) => drop(committed.remove(&transaction)),
             }
         }
-        let (epoch, undecided) = (epoch + 1, BTreeMap::new());
+        let (epoch, undecided) = (epoch + 1, SmallMap::new());
         Ok(Coordinator { config, epoch, begun: 0, undecided, committed, sessions, logged })
     }
 
@@ -106,7 +106,7 @@ impl Coordinator {
         let keeper = |number| keeper(&self.config.participants, number);
         let participants =
             operation.accounts().into_iter().map(|(_, number)| (keeper(number), Stage::Executing)).collect();
-        let (tickets, accounts) = (vec![ticket], BTreeMap::new());
+        let (tickets, accounts) = (vec![ticket], SmallMap::new());
         self.undecided.insert(id, Undecided { operation, request, tickets, participants, accounts });
         self.ask_participants(id, cx);
         cx.set_timer(Timer::GiveUp(id), self.config.give_up);

@@ -10,7 +10,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use rashomon_core::rpc::RequestId;
-use rashomon_core::{Invariant, NodeId, Time};
+use rashomon_core::{Invariant, NodeId, SmallMap, Time};
 use rashomon_kit::remember;
 
 use super::account::AccountId;
@@ -278,7 +278,7 @@ fn votes_survive() -> Invariant<Probe> {
 /// Checks that a participant still knows after a restart that a committed transaction is over. Otherwise late
 /// messages could make the participant install the transaction again.
 fn commits_survive() -> Invariant<Probe> {
-    let mut commits: BTreeMap<NodeId, BTreeMap<TransactionId, Time>> = BTreeMap::new();
+    let mut commits: SmallMap<NodeId, BTreeMap<TransactionId, Time>> = SmallMap::new();
     let promise = "a participant that committed and restarts knows that the transaction is over";
     Invariant::new("commits-survive", promise, move |at, node, probe| {
         if let Probe::Decide { transaction, decision: Decision::Commit, participants, .. } = probe

@@ -4,10 +4,8 @@
 //! wait for them: it is refused and aborts. Without waiting there is no deadlock, neither at one participant
 //! nor across several. (Bernstein, Hadzilacos and Goodman 1987, section 3.5, call this *no waiting*.)
 
-use std::collections::BTreeMap;
-
 use rand::RngExt;
-use rashomon_core::{BootError, Node, NodeId};
+use rashomon_core::{BootError, Node, NodeId, SmallMap};
 use rashomon_kit::{SharedMap, brief, few, few_entries};
 use serde_json::{Value, json};
 use tracing::{info, warn};
@@ -34,9 +32,9 @@ pub(super) struct Participant {
     accounts: SharedMap<AccountId, Account>,
     locks: Locks,
     /// The transactions that it has executed and not voted on. Only in memory.
-    pub(super) executed: BTreeMap<TransactionId, Executed>,
+    pub(super) executed: SmallMap<TransactionId, Executed>,
     /// The transactions that it is *in doubt* of: it voted yes and does not know the decision.
-    pub(super) doubts: BTreeMap<TransactionId, Doubt>,
+    pub(super) doubts: SmallMap<TransactionId, Doubt>,
     pub(super) outcomes: Outcomes,
     /// A random number that identifies this process.
     incarnation: u32,
@@ -81,8 +79,8 @@ impl Participant {
             config,
             accounts: SharedMap::default(),
             locks: Locks::default(),
-            executed: BTreeMap::new(),
-            doubts: BTreeMap::new(),
+            executed: SmallMap::new(),
+            doubts: SmallMap::new(),
             outcomes: Outcomes::default(),
             incarnation: 0,
             logged: records.len() as u64,
@@ -296,7 +294,7 @@ impl Account {
 
 /// The locks at one participant: the accounts that each transaction has locked, and whether exclusively.
 #[derive(Debug, Default)]
-struct Locks(BTreeMap<TransactionId, (Vec<AccountId>, bool)>);
+struct Locks(SmallMap<TransactionId, (Vec<AccountId>, bool)>);
 
 impl Locks {
     /// Locks these accounts for a transaction that has no locks yet. Returns false if one of them is not

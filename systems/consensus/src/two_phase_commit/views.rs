@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use rashomon_core::{NodeId, StateView};
+use rashomon_core::{NodeId, SmallMap, StateView};
 
 use super::figures;
 use super::protocol::{Probe, TransactionId};
@@ -13,7 +13,7 @@ pub(super) fn all() -> Vec<StateView<Probe>> {
 }
 
 fn blocked() -> StateView<Probe> {
-    let mut waiting: BTreeMap<NodeId, BTreeSet<TransactionId>> = BTreeMap::new();
+    let mut waiting: SmallMap<NodeId, BTreeSet<TransactionId>> = SmallMap::new();
     let summary = "The transactions on which a participant voted yes, and whose decision is overdue.";
     StateView::new("Blocked participants", summary, move |node, probe, lanes| {
         let doubts = waiting.entry(node).or_default();

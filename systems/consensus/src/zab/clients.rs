@@ -7,11 +7,11 @@
 //! server takes the watches from the request, and finds out which paths have changed since the state that the
 //! client has seen.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 
 use rand::RngExt;
-use rashomon_core::Ticket;
 use rashomon_core::rpc::{ErrorCode, RequestId, RpcError};
+use rashomon_core::{SmallMap, Ticket};
 use rashomon_kit::{few, few_entries};
 use serde_json::Value;
 
@@ -27,8 +27,8 @@ use super::tree::{Tree, is_list, list_of};
 pub(super) struct Clients {
     /// The state after all committed transactions that the server has received.
     pub(super) tree: Tree,
-    connections: BTreeMap<SessionId, Connection>,
-    waiting: BTreeMap<RequestId, Waiting>,
+    connections: SmallMap<SessionId, Connection>,
+    waiting: SmallMap<RequestId, Waiting>,
     /// The sessions that sent requests since the last ping to the leader.
     pub(super) touched: BTreeSet<SessionId>,
     /// The number of heartbeats since the server started. Only probes use it.
@@ -141,7 +141,7 @@ impl Clients {
             }
         }
         let Some((id, Waiting { tickets, mut session, ask })) =
-            transaction.origin.and_then(|id| self.waiting.remove_entry(&id))
+            transaction.origin.and_then(|id| Some((id, self.waiting.remove(&id)?)))
         else {
             return;
         };

@@ -4,9 +4,7 @@
 //! winner really has the latest history is decided later, in the discovery phase. So an election may go
 //! wrong, and then costs only time.
 
-use std::collections::BTreeMap;
-
-use rashomon_core::NodeId;
+use rashomon_core::{NodeId, SmallMap};
 use tracing::info;
 
 use super::node::{Role, Server};
@@ -21,12 +19,12 @@ pub(super) struct Election {
     /// The best candidate that the server knows.
     vote: Vote,
     /// The latest votes of all servers in this round.
-    votes: BTreeMap<NodeId, Vote>,
+    votes: SmallMap<NodeId, Vote>,
 }
 
 impl Election {
     pub(super) fn new(vote: Vote) -> Election {
-        Election { round: 0, vote, votes: BTreeMap::new() }
+        Election { round: 0, vote, votes: SmallMap::new() }
     }
 
     /// Whether a quorum votes as this server does.
@@ -59,7 +57,7 @@ impl Server {
     }
 
     fn start_round(&mut self, round: u64, vote: Vote, cx: &mut Cx<'_>) {
-        self.election = Election { round, vote, votes: BTreeMap::new() };
+        self.election = Election { round, vote, votes: SmallMap::new() };
         self.cast(vote, cx);
     }
 

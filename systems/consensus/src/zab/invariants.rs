@@ -8,7 +8,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use rashomon_core::rpc::RequestId;
-use rashomon_core::{Invariant, NodeId, Time};
+use rashomon_core::{Invariant, NodeId, SmallMap, Time};
 use rashomon_kit::{Claims, all_equal, remember};
 
 use super::protocol::{Change, Epoch, Probe, SessionId, Stored, Zxid};
@@ -69,7 +69,7 @@ struct Activity {
 /// proposals. Reads at the leader are not checked, because its probes wait for the disk while its timers do
 /// not.
 fn sessions_last() -> Invariant<Probe> {
-    let mut followers: BTreeMap<NodeId, Activity> = BTreeMap::new();
+    let mut followers: SmallMap<NodeId, Activity> = SmallMap::new();
     let promise = "a read at a follower extends the session, if clocks are right and no process pauses";
     let invariant = Invariant::new("sessions-last", promise, move |at, node, probe| {
         match (probe, followers.get_mut(&node)) {
@@ -182,7 +182,7 @@ fn primary_integrity() -> Invariant<Probe> {
 
 fn acknowledged_stays() -> Invariant<Probe> {
     // The last committed transaction that each server is known to have on disk, with the time of the commit.
-    let mut copied: BTreeMap<NodeId, (Time, Zxid)> = BTreeMap::new();
+    let mut copied: SmallMap<NodeId, (Time, Zxid)> = SmallMap::new();
     Invariant::new(
         "acknowledged-stays",
         "a server that restarts has the committed transactions that it has acknowledged",
@@ -221,7 +221,7 @@ fn committed_stays() -> Invariant<Probe> {
 }
 
 fn epochs_rise() -> Invariant<Probe> {
-    let mut disks: BTreeMap<NodeId, Stored> = BTreeMap::new();
+    let mut disks: SmallMap<NodeId, Stored> = SmallMap::new();
     let promise = "the epochs of a server never fall, not even when it restarts";
     Invariant::new("epochs-rise", promise, move |_, node, probe| {
         let (Probe::Boot { stored, .. } | Probe::Epoch { stored }) = probe else { return Ok(()) };
@@ -250,7 +250,7 @@ fn quorum_is_majority() -> Invariant<Probe> {
 }
 
 fn quorum_has_stored() -> Invariant<Probe> {
-    let mut disks: BTreeMap<NodeId, Stored> = BTreeMap::new();
+    let mut disks: SmallMap<NodeId, Stored> = SmallMap::new();
     let mut claims: Claims<Stored> = Claims::default();
     let promise = "a server that counts for a phase has its epoch and history on disk";
     Invariant::new("quorum-has-stored", promise, move |at, node, probe| {
@@ -277,19 +277,19 @@ fn quorum_has_stored() -> Invariant<Probe> {
 /// follower whose probe has not arrived yet is skipped.
 fn quorum_has_promised() -> Invariant<Probe> {
     let mut all: Vec<NodeId> = Vec::new();
-    let mut leaders: BTreeMap<NodeId, NodeId> = BTreeMap::new();
+    let mut leaders: SmallMap<NodeId, NodeId> = SmallMap::new();
     // What each server had when it accepted an epoch, and its last leader. None if it lost that probe.
-    let mut accepted = BTreeMap::new();
+    let mut accepted = SmallMap::new();
     let promise = "a quorum accepts an epoch from its leader, and has no later history than that";
     Invariant::new("quorum-has-promised", promise, move |_, node, probe| {
         match probe {
             Probe::Epoch { stored: Stored { accepted: epoch, current, last } } => {
                 let state = ((*current, *last), leaders.get(&node).copied());
-                remember(&mut accepted, (*epoch, node), || Some(state));
+                accepted.entry((*epoch, node)).or_insert(Some(state));
             }
             Probe::Boot { stored, voters } => {
                 all.clone_from(voters);
-                remember(&mut accepted, (stored.accepted, node), || None);
+                accepted.entry((stored.accepted, node)).or_insert(None);
             }
             Probe::Follower { leader } => _ = leaders.insert(node, *leader),
             // The end of discovery.
@@ -383,8 +383,8 @@ pub(super) fn latest_sync() -> Invariant<Probe> {
 
 #[cfg(test)]
 mod tests {
-    use std::collections::BTreeSet;
 
+    use rashomon_core::SmallSet;
     use rashomon_kit::testing::{not_recovered, violated};
 
     use super::*;
@@ -398,7 +398,7 @@ mod tests {
     }
 
     fn commit(zxid: Zxid) -> Probe {
-        Probe::Commit { zxid, copies: BTreeSet::from([NodeId(1), NodeId(2)]) }
+        Probe::Commit { zxid, copies: SmallSet::from([NodeId(1), NodeId(2)]) }
     }
 
     fn stored(accepted: u64, current: u64, counter: u64) -> Stored {
@@ -419,7 +419,7 @@ mod tests {
     fn a_leader_ends_a_phase_too_early() {
         let (old, new) = (stored(2, 1, 4), stored(2, 2, 5));
         let check = |follower, at, probe| {
-            let quorum = Probe::Quorum { stored: new, followers: BTreeSet::from([NodeId(follower)]) };
+            let quorum = Probe::Quorum { stored: new, followers: SmallSet::from([NodeId(follower)]) };
             violated(all(), &[(0, 2, start(old)), (5, 1, quorum), (at, 2, probe)])
         };
         assert_eq!(check(2, 4, Probe::Epoch { stored: new }), [""; 0]);
@@ -444,7 +444,7 @@ mod tests {
                 (1, 2, Probe::Follower { leader: NodeId(leader) }),
                 (2, 1, Probe::Epoch { stored: stored(2, 1, 5) }),
                 (3, 2, Probe::Epoch { stored: stored(2, 1, counter) }),
-                (4, 1, Probe::Quorum { stored: stored(2, 0, 0), followers: BTreeSet::from([NodeId(2)]) }),
+                (4, 1, Probe::Quorum { stored: stored(2, 0, 0), followers: SmallSet::from([NodeId(2)]) }),
             ];
             violated(all(), &probes)
         };

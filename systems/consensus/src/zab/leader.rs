@@ -1,11 +1,11 @@
 //! A leader: it begins an epoch, gives its history to a quorum, and then broadcasts the changes that clients
 //! ask for.
 
-use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::collections::{BTreeSet, VecDeque};
 
 use rand::RngExt;
-use rashomon_core::NodeId;
 use rashomon_core::rpc::RequestId;
+use rashomon_core::{NodeId, SmallMap, SmallSet};
 use rashomon_kit::{Channel, Frame, brief, few_entries};
 use serde_json::Value;
 use tracing::{info, warn};
@@ -23,9 +23,9 @@ use super::tree::Tree;
 #[derive(Debug, Default)]
 pub(super) struct Leadership {
     phase: Phase,
-    followers: BTreeMap<NodeId, Follower>,
+    followers: SmallMap<NodeId, Follower>,
     /// The followers that have accepted the epoch from this leader.
-    accepted: BTreeSet<NodeId>,
+    accepted: SmallSet<NodeId>,
     /// The state after all that was proposed.
     ahead: Tree,
     /// The requests to sync that wait until a transaction is committed, with the server that asks.
@@ -247,7 +247,7 @@ impl Server {
         leadership.phase = Phase::Broadcast;
         let last = self.log.last();
         let followers = leadership.followers.iter().filter(|(_, follower)| follower.acknowledged.is_some());
-        let followers: BTreeSet<NodeId> = followers.map(|(node, _)| *node).collect();
+        let followers: SmallSet<NodeId> = followers.map(|(node, _)| *node).collect();
         info!("leads epoch {} after {last}; followers with its history: {followers:?}", self.current);
         cx.probe(Probe::Quorum { stored: Stored { current: self.accepted, ..self.stored() }, followers });
         cx.probe(Probe::Leader { epoch: self.current, last });

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::fmt;
 
 use rashomon_core::rpc::{ErrorCode, RequestId, RpcError};
-use rashomon_core::{NodeId, Protocol, variant_name};
+use rashomon_core::{NodeId, Protocol, SmallSet, variant_name};
 use rashomon_kit::kv::key;
 use rashomon_kit::{Frame, debug_as_display, display_inner};
 use serde::{Deserialize, Serialize};
@@ -301,13 +301,13 @@ pub enum Probe {
     /// A server has written its accepted or its current epoch to disk.
     Epoch { stored: Stored },
     /// A leader ends discovery or synchronisation, because it and these followers have at least this on disk.
-    Quorum { stored: Stored, followers: BTreeSet<NodeId> },
+    Quorum { stored: Stored, followers: SmallSet<NodeId> },
     /// A server follows a leader, or tries to.
     Follower { leader: NodeId },
     /// A leader begins to broadcast after this history.
     Leader { epoch: Epoch, last: Zxid },
     /// A leader commits all up to this transaction. These servers have it on disk.
-    Commit { zxid: Zxid, copies: BTreeSet<NodeId> },
+    Commit { zxid: Zxid, copies: SmallSet<NodeId> },
     /// A server applies a transaction, the one at this place of its history.
     Deliver { place: u64, zxid: Zxid, origin: Option<RequestId>, change: Change },
     /// A server removes what is after `to`.

@@ -2,7 +2,7 @@
 
 mod scenario;
 
-use rashomon_core::{Invariant, NodeId, StateView, Time};
+use rashomon_core::{Invariant, NodeId, OrderBy, StateView, Time};
 
 pub use crate::memory::with_short_memory;
 pub use scenario::Scenario;
@@ -46,6 +46,6 @@ pub fn shown<P>(mut view: StateView<P>, probes: &[(u16, P)]) -> Vec<String> {
             (at, format!("{subject}: {state}"))
         })
         .collect();
-    changes.sort_by_key(|(at, _)| *at);
+    changes.order_by_key(|(at, _)| *at);
     changes.into_iter().map(|(_, change)| change).collect()
 }

@@ -3,11 +3,11 @@
 //! The transcript names messages, timers and probes as the code does. A golden test compares it with the
 //! approved one. After each step, the node must describe its state in a small JSON object.
 
-use std::collections::BTreeMap;
 use std::fmt::Write;
 
 use rashomon_core::{
-    Context, Effect, Invariant, Node, NodeId, Protocol, Rng, Seed, Setup, System, Ticket, Time, Value,
+    Context, Effect, Invariant, Node, NodeId, Protocol, Rng, Seed, Setup, SmallMap, System, Ticket, Time,
+    Value,
 };
 
 /// The size of the largest message that fits through every socket.
@@ -34,7 +34,7 @@ type InFlight<S> = (NodeId, NodeId, Message<S>);
 /// A cluster that a test drives step by step.
 pub struct Scenario<S: System> {
     setup: Setup,
-    processes: BTreeMap<NodeId, Process<S>>,
+    processes: SmallMap<NodeId, Process<S>>,
     /// Messages that have not arrived, oldest first.
     network: Vec<InFlight<S>>,
     /// Messages that will arrive late.

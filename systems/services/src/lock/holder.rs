@@ -6,12 +6,11 @@
 //!
 //! A holder persists nothing. When it dies its sections die with it, and their leases expire.
 
-use std::collections::BTreeMap;
 use std::time::Duration;
 
 use rand::RngExt;
 use rashomon_core::rpc::{ErrorCode, RpcError};
-use rashomon_core::{Node, NodeId, Ticket};
+use rashomon_core::{Node, NodeId, SmallMap, Ticket};
 use rashomon_kit::few_entries;
 use serde_json::{Value, json};
 use tracing::warn;
@@ -30,13 +29,13 @@ pub(super) struct Holder {
     /// A random number that identifies this process.
     incarnation: u64,
     last: SectionId,
-    sections: BTreeMap<SectionId, Section>,
+    sections: SmallMap<SectionId, Section>,
 }
 
 impl Holder {
     /// A holder without locks.
     pub(super) fn boot(config: Config) -> Holder {
-        Holder { config, incarnation: 0, last: SectionId(0), sections: BTreeMap::new() }
+        Holder { config, incarnation: 0, last: SectionId(0), sections: SmallMap::new() }
     }
 
     /// The section that this owner names, unless it has ended or belonged to an earlier process.

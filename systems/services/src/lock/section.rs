@@ -1,8 +1,6 @@
 //! A critical section, from the client's request to the answer.
 
-use std::collections::BTreeSet;
-
-use rashomon_core::{NodeId, Ticket};
+use rashomon_core::{NodeId, SmallSet, Ticket};
 use rashomon_kit::brief;
 
 use super::protocol::{Action, Message, Owner, Round, Token};
@@ -61,9 +59,9 @@ pub(super) struct Claim {
     /// The latest round.
     pub(super) round: Round,
     /// The servers that granted the latest round.
-    granted: BTreeSet<NodeId>,
+    granted: SmallSet<NodeId>,
     /// The servers that denied the latest round.
-    denied: BTreeSet<NodeId>,
+    denied: SmallSet<NodeId>,
     /// The last round that a quorum granted.
     confirmed: Round,
     /// The last round whose lease is over.
@@ -71,7 +69,7 @@ pub(super) struct Claim {
     /// The token of the lease.
     pub(super) token: Option<Token>,
     /// Every grant that has arrived, whether it counted or not. Only probes use it.
-    pub(super) received: BTreeSet<(Round, Option<Token>, NodeId)>,
+    pub(super) received: SmallSet<(Round, Option<Token>, NodeId)>,
     /// The last round that was released. Only probes use it.
     pub(super) released: Round,
 }

@@ -1,9 +1,7 @@
 //! The control plane: it stores the rules, and leads each sidecar to them, one update at a time.
 
-use std::collections::BTreeMap;
-
 use rashomon_core::rpc::RpcError;
-use rashomon_core::{Node, NodeId, Ticket};
+use rashomon_core::{Node, NodeId, SmallMap, Ticket};
 use rashomon_kit::ledger::malformed;
 use rashomon_kit::{few, few_entries};
 use serde_json::{Value, json};
@@ -26,7 +24,7 @@ pub(super) struct ControlPlane {
     frontends: Vec<NodeId>,
     backends: Vec<NodeId>,
     rules: Rules,
-    streams: BTreeMap<NodeId, Stream>,
+    streams: SmallMap<NodeId, Stream>,
     /// The latest revision that has reached every sidecar. After a restart, new acknowledgements restore it.
     applied: u64,
 }
@@ -41,7 +39,7 @@ impl ControlPlane {
             Some(Record::Rules(rules)) => rules,
             _ => Rules::initial(&backends),
         };
-        ControlPlane { frontends, backends, rules, streams: BTreeMap::new(), applied: 0 }
+        ControlPlane { frontends, backends, rules, streams: SmallMap::new(), applied: 0 }
     }
 
     fn apply(&mut self, rules: Rules, cx: &mut Cx<'_>) -> Result<Reply, RpcError> {

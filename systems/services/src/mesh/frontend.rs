@@ -1,11 +1,10 @@
 //! An instance of the calling service. Its sidecar routes each call, and retries it when that is safe.
 
-use std::collections::BTreeMap;
 use std::time::Duration;
 
 use rand::RngExt;
 use rashomon_core::rpc::{ErrorCode, RpcError};
-use rashomon_core::{Node, NodeId, Ticket};
+use rashomon_core::{Node, NodeId, SmallMap, Ticket};
 use rashomon_kit::balancing::{Candidate, Policy, draw};
 use rashomon_kit::ledger::{Call, Entry};
 use rashomon_kit::{few, few_entries};
@@ -51,14 +50,14 @@ pub(super) struct Frontend {
     options: Options,
     sidecar: Sidecar,
     /// The policy that chooses among the endpoints of each cluster. An update resets them.
-    policies: BTreeMap<Cluster, Policy>,
+    policies: SmallMap<Cluster, Policy>,
     /// The attempts in progress, by their random ids.
-    attempts: BTreeMap<u64, Attempt>,
+    attempts: SmallMap<u64, Attempt>,
 }
 
 impl Frontend {
     pub(super) fn new(options: Options, sidecar: Sidecar) -> Frontend {
-        Frontend { options, sidecar, policies: BTreeMap::new(), attempts: BTreeMap::new() }
+        Frontend { options, sidecar, policies: SmallMap::new(), attempts: SmallMap::new() }
     }
 
     fn call(&mut self, ticket: Ticket, call: &Call, cx: &mut Cx<'_>) -> Result<(), RpcError> {

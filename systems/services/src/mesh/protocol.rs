@@ -1,10 +1,9 @@
 //! What the control plane and the sidecars exchange, keep and report.
 #![expect(missing_docs, reason = "the documentation of each variant explains its fields")]
 
-use std::collections::BTreeMap;
 use std::fmt;
 
-use rashomon_core::{Context, NodeId, Protocol, variant_name};
+use rashomon_core::{Context, NodeId, Protocol, SmallMap, variant_name};
 use rashomon_kit::debug_as_display;
 use rashomon_kit::ledger::{Action, Call, Entry, Ledger};
 use serde::{Deserialize, Serialize};
@@ -55,9 +54,9 @@ pub enum Update {
     /// Adds the clusters that the sidecar does not have yet, without endpoints (CDS).
     Clusters(Vec<Cluster>),
     /// Replaces the instances of these clusters. Other clusters keep theirs (EDS).
-    Endpoints(BTreeMap<Cluster, Vec<NodeId>>),
+    Endpoints(SmallMap<Cluster, Vec<NodeId>>),
     /// Replaces the percentage of the calls that each cluster gets (RDS).
-    Routes(BTreeMap<Cluster, u32>),
+    Routes(SmallMap<Cluster, u32>),
     /// Removes these clusters, which no route uses any more (CDS).
     RemoveClusters(Vec<Cluster>),
     /// Replaces the list of denied callers. In Envoy, this is a part of a listener (LDS).

@@ -1,9 +1,8 @@
 //! The rules that operators write, and the configuration that a sidecar builds from updates.
 
-use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 
-use rashomon_core::NodeId;
+use rashomon_core::{NodeId, SmallMap, SmallSet};
 use serde::{Deserialize, Serialize};
 
 use super::protocol::Update;
@@ -62,7 +61,7 @@ impl Rules {
         if self.percent > 100 {
             return Err(format!("`percent` is {}; it must be from 0 to 100", self.percent));
         }
-        let mut seen = BTreeSet::new();
+        let mut seen = SmallSet::new();
         let instances = self.stable.iter().chain(&self.canary).map(|node| (node, backends, "backend"));
         let callers = self.denied.iter().map(|node| (node, frontends, "frontend"));
         for (node, known, role) in instances.chain(callers) {
@@ -80,13 +79,13 @@ impl Rules {
     }
 
     /// The percentage of each cluster that gets calls.
-    pub(super) fn routes(&self) -> BTreeMap<Cluster, u32> {
+    pub(super) fn routes(&self) -> SmallMap<Cluster, u32> {
         let shares = [(Cluster::Stable, 100 - self.percent), (Cluster::Canary, self.percent)];
         shares.into_iter().filter(|(_, percent)| *percent > 0).collect()
     }
 
     /// The instances of each cluster that gets calls.
-    pub(super) fn endpoints(&self) -> BTreeMap<Cluster, Vec<NodeId>> {
+    pub(super) fn endpoints(&self) -> SmallMap<Cluster, Vec<NodeId>> {
         let instances = |cluster| match cluster {
             Cluster::Stable => self.stable.clone(),
             Cluster::Canary => self.canary.clone(),
@@ -99,9 +98,9 @@ impl Rules {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Configuration {
     /// Each cluster with its endpoints.
-    pub clusters: BTreeMap<Cluster, Vec<NodeId>>,
+    pub clusters: SmallMap<Cluster, Vec<NodeId>>,
     /// The percentage of the calls that each cluster gets.
-    pub routes: BTreeMap<Cluster, u32>,
+    pub routes: SmallMap<Cluster, u32>,
     /// The callers that the sidecar refuses.
     pub denied: Vec<NodeId>,
 }

@@ -4,9 +4,7 @@
 //! dead broker from them. The leader proposes all other changes, and the controller accepts a proposal only
 //! if it is based on the latest state of the partition.
 
-use std::collections::{BTreeMap, BTreeSet};
-
-use rashomon_core::{BootError, Node, NodeId};
+use rashomon_core::{BootError, Node, NodeId, SmallMap, SmallSet};
 use rashomon_kit::{few_entries, names};
 use serde_json::{Value, json};
 use tracing::{info, warn};
@@ -22,9 +20,9 @@ use super::system::{Config, Cx};
 pub(super) struct Controller {
     config: Config,
     /// The latest process of each broker.
-    brokers: BTreeMap<NodeId, BrokerEpoch>,
+    brokers: SmallMap<NodeId, BrokerEpoch>,
     partitions: Vec<PartitionState>,
-    alive: BTreeSet<NodeId>,
+    alive: SmallSet<NodeId>,
 }
 
 impl Controller {
@@ -38,11 +36,11 @@ impl Controller {
             version: 1,
         };
         let (brokers, partitions) = match records.into_iter().last() {
-            None => (BTreeMap::new(), (0..=usize::from(config.coordinator.0)).map(first).collect()),
+            None => (SmallMap::new(), (0..=usize::from(config.coordinator.0)).map(first).collect()),
             Some(Record::Cluster { brokers, partitions }) => (brokers, partitions),
             Some(_) => return Err(BootError("the controller's disk has a record of a broker".to_owned())),
         };
-        Ok(Controller { config, brokers, partitions, alive: BTreeSet::new() })
+        Ok(Controller { config, brokers, partitions, alive: SmallSet::new() })
     }
 
     fn persist(&self, cx: &mut Cx<'_>) {
@@ -85,14 +83,14 @@ impl Controller {
         let mut changed = false;
         for (partition, state) in self.partitions.iter_mut().enumerate() {
             let before = state.clone();
-            let alive: BTreeSet<NodeId> = state.isr.intersection(&self.alive).copied().collect();
+            let alive: SmallSet<NodeId> = state.isr.intersection(&self.alive).copied().collect();
             let next = match alive.first() {
                 // Without an in-sync replica the partition has to wait for one.
                 None if cx.has(UNCLEAN_LEADER_ELECTION) => self.alive.first().copied(),
                 first => first.copied(),
             };
             let Some(next) = next else { continue };
-            state.isr = if alive.is_empty() { BTreeSet::from([next]) } else { alive };
+            state.isr = if alive.is_empty() { SmallSet::from([next]) } else { alive };
             if state.leader.is_none_or(|leader| !state.isr.contains(&leader)) {
                 state.leader = Some(next);
                 state.epoch = LeaderEpoch(state.epoch.0 + 1);
@@ -122,7 +120,7 @@ impl Controller {
         (from, broker_epoch): (NodeId, BrokerEpoch),
         partition: PartitionId,
         version: u64,
-        isr: BTreeSet<NodeId>,
+        isr: SmallSet<NodeId>,
         cx: &mut Cx<'_>,
     ) {
         let Some(state) = self.partitions.get_mut(usize::from(partition.0)) else { return };

@@ -1,10 +1,10 @@
 //! What the controller, the brokers and clients exchange.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::fmt;
 
 use rashomon_core::rpc::RequestId;
-use rashomon_core::{NodeId, Protocol, Time};
+use rashomon_core::{NodeId, Protocol, SmallMap, SmallSet, Time};
 use rashomon_kit::kv::{Digest, Excerpt, key};
 use rashomon_kit::{debug_as_display, display_inner, names};
 use serde::{Deserialize, Deserializer, Serialize};
@@ -158,7 +158,7 @@ pub struct PartitionState {
     /// The leader epoch, which increases with each new leader.
     pub epoch: LeaderEpoch,
     /// The replicas that have every committed record, the leader included.
-    pub isr: BTreeSet<NodeId>,
+    pub isr: SmallSet<NodeId>,
     /// The number of this state, Kafka's *partition epoch*: it rises with every change.
     pub version: u64,
 }
@@ -187,7 +187,7 @@ pub enum Message {
         /// The version that the change is based on.
         version: u64,
         /// The new in-sync replicas.
-        isr: BTreeSet<NodeId>,
+        isr: SmallSet<NodeId>,
     },
     /// To a broker: the states of all partitions, by their numbers.
     Metadata {
@@ -255,7 +255,7 @@ pub enum Record {
     /// Controller: everything that it knows.
     Cluster {
         /// The latest process of each broker.
-        brokers: BTreeMap<NodeId, BrokerEpoch>,
+        brokers: SmallMap<NodeId, BrokerEpoch>,
         /// The state of each partition.
         partitions: Vec<PartitionState>,
     },
@@ -310,7 +310,7 @@ pub enum Probe {
     Replicated {
         partition: PartitionId,
         end: End,
-        in_sync: BTreeSet<NodeId>,
+        in_sync: SmallSet<NodeId>,
         behind: Vec<NodeId>,
         basis: (BrokerEpoch, u64),
     },

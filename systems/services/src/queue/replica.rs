@@ -1,11 +1,11 @@
 //! A replica of a partition: how the leader replicates its log, how a follower repairs its own, and what is
 //! committed.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use rashomon_core::rpc::{ErrorCode, RpcError};
-use rashomon_core::{NodeId, Ticket};
+use rashomon_core::{NodeId, SmallMap, SmallSet, Ticket};
 use tracing::{info, warn};
 
 use super::bugs::{
@@ -40,10 +40,10 @@ pub(super) struct Leadership {
     /// The end of the log when it began to lead. All that was committed in earlier epochs is before this
     /// offset.
     pub(super) start: Offset,
-    followers: BTreeMap<NodeId, Progress>,
+    followers: SmallMap<NodeId, Progress>,
     /// The replicas that it proposed to add to those in sync. The controller may have done so already
     /// (KIP-497).
-    proposed: BTreeSet<NodeId>,
+    proposed: SmallSet<NodeId>,
     /// The clients that wait until a record is committed.
     pub(super) waiting: BTreeMap<Offset, Vec<Ticket>>,
 }
@@ -224,7 +224,7 @@ impl Replica {
     }
 
     /// Leader: asks the controller for other in-sync replicas.
-    fn propose(&mut self, isr: BTreeSet<NodeId>, cx: &mut Cx<'_>) {
+    fn propose(&mut self, isr: SmallSet<NodeId>, cx: &mut Cx<'_>) {
         let Some(leadership) = &mut self.leadership else { return };
         leadership.proposed.extend(&isr);
         let (broker_epoch, version) = (self.config.broker_epoch, self.state.version);

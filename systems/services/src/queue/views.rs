@@ -1,8 +1,6 @@
 //! The views that the HTML report shows of the queue's state.
 
-use std::collections::BTreeMap;
-
-use rashomon_core::StateView;
+use rashomon_core::{SmallMap, StateView};
 
 use super::protocol::{LeaderEpoch, Offset, PartitionId, Probe};
 
@@ -13,7 +11,7 @@ pub(super) fn all() -> Vec<StateView<Probe>> {
 
 /// The epoch of each partition's latest leader.
 #[derive(Debug, Default)]
-struct Epochs(BTreeMap<PartitionId, LeaderEpoch>);
+struct Epochs(SmallMap<PartitionId, LeaderEpoch>);
 
 impl Epochs {
     /// Whether a leader begins that is not behind another one. A broker that was paused may begin to lead too
@@ -42,7 +40,7 @@ fn leaders() -> StateView<Probe> {
 
 fn committed_records() -> StateView<Probe> {
     let mut epochs = Epochs::default();
-    let mut high_watermarks: BTreeMap<PartitionId, u64> = BTreeMap::new();
+    let mut high_watermarks: SmallMap<PartitionId, u64> = SmallMap::new();
     StateView::new(
         "Committed records",
         "The high watermark of each partition. It falls when a new leader lacks committed records.",
@@ -85,6 +83,8 @@ fn consumer_offsets() -> StateView<Probe> {
 
 #[cfg(test)]
 mod tests {
+    use std::collections::BTreeMap;
+
     use rashomon_kit::testing::shown;
 
     use super::*;

@@ -6,7 +6,7 @@ use std::cell::RefCell;
 use std::fmt::Write;
 
 use insta::assert_snapshot;
-use rashomon_core::NodeId;
+use rashomon_core::{NodeId, OrderBy};
 use rashomon_kit::testing::Scenario;
 
 use super::{Chord, Message, Pointers, Position, Probe, Timer};
@@ -14,7 +14,7 @@ use super::{Chord, Message, Pointers, Position, Probe, Timer};
 /// The nodes in the order of the circle, from its start.
 fn circle(count: u16) -> Vec<u16> {
     let mut nodes = NodeId::first(count);
-    nodes.sort_by_key(|node| Position::of(*node));
+    nodes.order_by_key(|node| Position::of(*node));
     nodes.into_iter().map(|node| node.0).collect()
 }
 

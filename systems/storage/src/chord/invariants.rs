@@ -7,9 +7,9 @@
 //! every other node, and has twice stabilized with the present pointers of its successor. So no operation of
 //! repair has an effect, and Zave proves that such a ring is ideal.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 
-use rashomon_core::{Invariant, NodeId, Time};
+use rashomon_core::{Invariant, NodeId, SmallMap, SmallSet, Time};
 
 use super::protocol::{HandoverId, Probe, Receipt};
 use super::ring::{Pointers, Position, is_between};
@@ -40,10 +40,10 @@ pub(super) fn all() -> Vec<Invariant<Probe>> {
 /// The members of the ring with their successor lists, as they have reported them.
 #[derive(Debug, Default)]
 struct Ring {
-    successors: BTreeMap<NodeId, Vec<NodeId>>,
-    predecessors: BTreeMap<NodeId, Option<NodeId>>,
+    successors: SmallMap<NodeId, Vec<NodeId>>,
+    predecessors: SmallMap<NodeId, Option<NodeId>>,
     /// How often each member has looked itself up through all others since the last change.
-    checks: BTreeMap<NodeId, u32>,
+    checks: SmallMap<NodeId, u32>,
     /// Whether it is known to be quiet since the last change.
     is_checked: bool,
 }
@@ -75,7 +75,7 @@ impl Ring {
     /// them. Lookups do not show that: they may overtake the messages of `stabilize` again and again.
     fn has_stabilized(&self, node: NodeId, seen: Option<&Pointers>) -> bool {
         let next = self.successors.get(&node).and_then(|successors| successors.first());
-        let Some((next, list)) = next.and_then(|next| self.successors.get_key_value(next)) else {
+        let Some((next, list)) = next.and_then(|next| Some((next, self.successors.get(next)?))) else {
             return seen.is_none();
         };
         let predecessor = self.predecessors[next];
@@ -99,8 +99,8 @@ impl Ring {
     }
 
     /// The members that a member reaches from successor to successor.
-    fn reached_from(&self, node: NodeId) -> BTreeSet<NodeId> {
-        let mut reached = BTreeSet::new();
+    fn reached_from(&self, node: NodeId) -> SmallSet<NodeId> {
+        let mut reached = SmallSet::new();
         let mut next = self.successors[&node].first();
         while let Some(node) = next
             && reached.insert(*node)
@@ -111,7 +111,7 @@ impl Ring {
     }
 
     /// The members that lie on a cycle of successor pointers. All others are appendages.
-    fn on_rings(&self) -> BTreeSet<NodeId> {
+    fn on_rings(&self) -> SmallSet<NodeId> {
         self.successors.keys().copied().filter(|node| self.reached_from(*node).contains(node)).collect()
     }
 }
@@ -245,7 +245,7 @@ fn complete_list_at_join() -> Invariant<Probe> {
 /// are not sent to it again.
 fn durable_sets() -> Invariant<Probe> {
     // The largest size that is known of each copy, and since when.
-    let mut sizes: BTreeMap<(NodeId, NodeId), (usize, Time)> = BTreeMap::new();
+    let mut sizes: SmallMap<(NodeId, NodeId), (usize, Time)> = SmallMap::new();
     Invariant::new(
         "durable-sets",
         "a node has elements on disk before it confirms them, and never loses them",
@@ -276,7 +276,7 @@ fn durable_sets() -> Invariant<Probe> {
 fn stays_responsible() -> Invariant<Probe> {
     /// The latest handover of a node, with the segments and versions that were confirmed in it.
     type Handover = (Option<HandoverId>, BTreeSet<(NodeId, usize)>);
-    let mut handovers: BTreeMap<NodeId, Handover> = BTreeMap::new();
+    let mut handovers: SmallMap<NodeId, Handover> = SmallMap::new();
     Invariant::new(
         "stays-responsible",
         "a node has left only when members have confirmed its sets since it began to leave",
@@ -308,7 +308,7 @@ fn stays_responsible() -> Invariant<Probe> {
 /// Checks that only members of the ring accept elements. A node that has left may be switched off for good,
 /// with elements that only it has.
 fn members_take_sets() -> Invariant<Probe> {
-    let mut outside = BTreeSet::new();
+    let mut outside = SmallSet::new();
     Invariant::new(
         "members-take-sets",
         "only a member takes elements, as their owner or as a replica",
@@ -382,7 +382,7 @@ fn keys_in_place() -> Invariant<Probe> {
 /// A plausible invariant that the correct system violates while fingers are out of date. The behaviour
 /// `more-hops` uses it to confirm that a run had such a slow lookup.
 pub(super) fn few_hops() -> Invariant<Probe> {
-    let mut nodes = BTreeSet::new();
+    let mut nodes = SmallSet::new();
     Invariant::new("few-hops", "a lookup asks at most log2(N) nodes", move |_, node, probe| {
         nodes.insert(node);
         let most = nodes.len().next_power_of_two().ilog2();
@@ -421,6 +421,9 @@ fn lookups_end() -> Invariant<Probe> {
 
 #[cfg(test)]
 mod tests {
+    use std::collections::BTreeMap;
+
+    use rashomon_core::OrderBy;
     use rashomon_kit::testing::{not_recovered, violated};
 
     use super::*;
@@ -469,7 +472,7 @@ mod tests {
         let nodes = NodeId::first(6);
         let mut order = Pointers::ideal(NodeId(1), &nodes, 6).successors;
         order.push(NodeId(1));
-        order.sort_by_key(|node| Position::of(*node));
+        order.order_by_key(|node| Position::of(*node));
         order
     }
 

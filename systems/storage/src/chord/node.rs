@@ -1,10 +1,9 @@
 //! A node: its state, and which module handles each input.
 
-use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use rashomon_core::rpc::RpcError;
-use rashomon_core::{Context, Node, NodeId, Ticket};
+use rashomon_core::{Context, Node, NodeId, SmallMap, SmallSet, Ticket};
 use rashomon_kit::{brief, few, snapshot_after_replay};
 use serde_json::{Value, json};
 use tracing::info;
@@ -56,13 +55,13 @@ pub(super) struct ChordNode {
     pub(super) next_contact: usize,
     /// The nodes through which it has looked itself up since its pointers changed, or it learned of a closer
     /// successor.
-    pub(super) contacts: BTreeSet<NodeId>,
+    pub(super) contacts: SmallSet<NodeId>,
     /// `finger[i]` is the first member at or after its own position + 2^i, if that is not its successor.
-    pub(super) fingers: BTreeMap<u32, NodeId>,
+    pub(super) fingers: SmallMap<u32, NodeId>,
     pub(super) next_finger: u32,
-    pub(super) lookups: BTreeMap<LookupId, Lookup>,
+    pub(super) lookups: SmallMap<LookupId, Lookup>,
     /// Its copies, by the node at the end of their segment.
-    pub(super) segments: BTreeMap<NodeId, Segment>,
+    pub(super) segments: SmallMap<NodeId, Segment>,
     pub(super) replication: Replication,
     /// The number of records since the last checkpoint.
     logged: usize,
@@ -73,7 +72,7 @@ impl ChordNode {
     /// Rebuilds a node from the records of its log.
     pub(super) fn boot(config: Config, records: Vec<Record>) -> ChordNode {
         let mut ring = Some(Pointers::ideal(config.me, &config.nodes, config.successors));
-        let (mut segments, logged) = (BTreeMap::new(), records.len());
+        let (mut segments, logged) = (SmallMap::new(), records.len());
         let mut recent = Recent::new();
         for record in records {
             match record {
@@ -99,10 +98,10 @@ impl ChordNode {
             candidate: None,
             rival: None,
             next_contact: 0,
-            contacts: BTreeSet::new(),
-            fingers: BTreeMap::new(),
+            contacts: SmallSet::new(),
+            fingers: SmallMap::new(),
             next_finger: 0,
-            lookups: BTreeMap::new(),
+            lookups: SmallMap::new(),
             segments,
             replication: Replication::default(),
             logged,

@@ -5,7 +5,7 @@ use std::fmt;
 use std::ops::Deref;
 use std::sync::Arc;
 
-use rashomon_core::{Map, MembershipChange, NodeId, Protocol, Value};
+use rashomon_core::{Map, MembershipChange, NodeId, Protocol, SmallMap, Value};
 use rashomon_kit::kv::key;
 use rashomon_kit::{debug_as_display, display_inner};
 use serde::{Deserialize, Serialize};
@@ -134,7 +134,7 @@ pub enum Record {
         received: Option<(CopyId, usize)>,
     },
     /// The whole state, which replaces all earlier records.
-    Snapshot { ring: Option<Pointers>, segments: BTreeMap<NodeId, Segment> },
+    Snapshot { ring: Option<Pointers>, segments: SmallMap<NodeId, Segment> },
 }
 
 /// The elements of a set. Its clones share them.
@@ -200,7 +200,7 @@ pub enum Probe {
     /// The node is outside the ring, and begins to hand over its copies.
     Handover { id: HandoverId },
     /// The node answers the request to leave. It has these versions of segments.
-    Left { versions: BTreeMap<NodeId, usize> },
+    Left { versions: SmallMap<NodeId, usize> },
     /// The status of a member: its pointers, and r, the length of a complete successor list. Also the size of
     /// each of its sets, and the segments whose owner has not confirmed its copy. `waiting` counts the open
     /// lookups of clients.

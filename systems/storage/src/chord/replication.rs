@@ -12,10 +12,8 @@
 //! The receiver remembers up to which version it has the sender's copy. So a restart or a change of the ring
 //! costs only what the receiver lacks.
 
-use std::collections::{BTreeMap, BTreeSet};
-
-use rashomon_core::NodeId;
 use rashomon_core::rand::RngExt;
+use rashomon_core::{NodeId, SmallMap, SmallSet};
 use tracing::info;
 
 use super::bugs::KEYS_NOT_HANDED_OVER;
@@ -31,9 +29,9 @@ const PAGE_BYTES: usize = 6000;
 #[derive(Debug, Default)]
 pub(super) struct Replication {
     /// By segment and receiver.
-    progress: BTreeMap<(NodeId, NodeId), Progress>,
+    progress: SmallMap<(NodeId, NodeId), Progress>,
     /// The owner that the last lookup of each segment has found.
-    owners: BTreeMap<NodeId, NodeId>,
+    owners: SmallMap<NodeId, NodeId>,
     /// The position of the last segment whose owner it has looked up.
     last_lookup: Position,
     /// The member through which the last lookup found an owner. A node that has left the ring asks this
@@ -57,14 +55,14 @@ struct Progress {
 pub(super) struct Handover {
     id: HandoverId,
     /// The segments that members have confirmed.
-    done: BTreeSet<NodeId>,
+    done: SmallSet<NodeId>,
 }
 
 impl Handover {
     pub(super) fn begin(cx: &mut Cx<'_>) -> Handover {
         let id = HandoverId(cx.rng().random());
         cx.probe(Probe::Handover { id });
-        Handover { id, done: BTreeSet::new() }
+        Handover { id, done: SmallSet::new() }
     }
 }
 

@@ -7,9 +7,10 @@
 //! number of elements in a copy serves as its version. A copy lists its sets by the version of their last
 //! change. So one number says what another node has received of it, however many keys there are.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::ops::Bound;
 
+use rashomon_core::SmallMap;
 use rashomon_kit::SharedMap;
 use serde::{Deserialize, Serialize};
 
@@ -24,7 +25,7 @@ pub struct Segment {
     /// The key of each set, by the version of its last change.
     changes: SharedMap<usize, String>,
     /// For other copies, the version up to which this one has their changes.
-    pub(super) received: BTreeMap<CopyId, usize>,
+    pub(super) received: SmallMap<CopyId, usize>,
 }
 
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -37,7 +38,7 @@ struct Set {
 impl Segment {
     pub(super) fn new(id: CopyId) -> Segment {
         let (sets, changes) = (SharedMap::default(), SharedMap::default());
-        Segment { id, version: 0, sets, changes, received: BTreeMap::new() }
+        Segment { id, version: 0, sets, changes, received: SmallMap::new() }
     }
 
     pub(super) fn get(&self, key: &str) -> Option<&Elements> {

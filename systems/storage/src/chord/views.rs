@@ -1,9 +1,7 @@
 //! The views that the HTML report shows of the ring.
 
-use std::collections::{BTreeMap, BTreeSet};
-
 use rashomon_core::figure::{Figure, Statistic, Unit};
-use rashomon_core::{LaneState, NodeId, StateView};
+use rashomon_core::{LaneState, NodeId, OrderBy, SmallMap, SmallSet, StateView};
 use rashomon_kit::{RING_PARTS, names};
 
 use super::protocol::Probe;
@@ -23,7 +21,7 @@ pub(super) fn figures() -> StateView<Probe> {
 
 /// The pointers of each member, and the ring that they make.
 pub(super) fn ring() -> StateView<Probe> {
-    let mut members: BTreeMap<NodeId, Vec<NodeId>> = BTreeMap::new();
+    let mut members: SmallMap<NodeId, Vec<NodeId>> = SmallMap::new();
     StateView::new(
         "Ring",
         "The successors of each member, and its predecessor. The circle shows the owners of all positions, as the members before \
@@ -45,7 +43,7 @@ pub(super) fn ring() -> StateView<Probe> {
                 _ => return,
             }
             let mut order: Vec<&NodeId> = members.keys().collect();
-            order.sort_by_key(|node| Position::of(**node));
+            order.order_by_key(|node| Position::of(**node));
             let text =
                 if order.is_empty() { "no members".to_owned() } else { format!("ring: {}", names(order)) };
             let parts = (0..RING_PARTS).map(|part| owners(&members, middle_of(part)));
@@ -60,7 +58,7 @@ fn middle_of(part: u32) -> Position {
 }
 
 /// The owners of a position. Each member that has the position between itself and its successor names one.
-fn owners(members: &BTreeMap<NodeId, Vec<NodeId>>, position: Position) -> BTreeSet<NodeId> {
+fn owners(members: &SmallMap<NodeId, Vec<NodeId>>, position: Position) -> SmallSet<NodeId> {
     let owner = |(node, successors): (&NodeId, &Vec<NodeId>)| {
         let successor = *successors.first().unwrap_or(node);
         position.is_between(Position::of(*node), Position::of(successor)).then_some(successor)

@@ -11,9 +11,9 @@
 //! A node that is no replica has only some keys of a range, so its digest always differs. The receiver
 //! therefore remembers the digests of which it has found every version in its own copies.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 
-use rashomon_core::NodeId;
+use rashomon_core::{NodeId, SmallMap};
 use rashomon_kit::few;
 use rashomon_kit::kv::Digest;
 use tracing::info;
@@ -29,7 +29,7 @@ const MAX_NAMED: usize = 256;
 const DIGEST_BYTES: usize = 32;
 
 /// The latest comparison of each range with each other node. It is only in memory.
-pub(super) type Comparisons = BTreeMap<(NodeId, KeyRange), Comparison>;
+pub(super) type Comparisons = SmallMap<(NodeId, KeyRange), Comparison>;
 
 /// What a node has found of another node's range in its own copies.
 #[derive(Debug, Default)]

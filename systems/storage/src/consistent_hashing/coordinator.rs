@@ -14,11 +14,9 @@
 //! - a quorum is R or W nodes, and not a majority;
 //! - a client of a register gets its version as a *context*, and sends it with the next request.
 
-use std::collections::BTreeMap;
-
 use rashomon_core::rand::RngExt;
 use rashomon_core::rpc::{ErrorCode, RpcError};
-use rashomon_core::{NodeId, Ticket};
+use rashomon_core::{NodeId, SmallMap, Ticket};
 
 use super::bugs::{
     CONTEXT_IGNORED, LAST_WRITE_WINS, NO_WRITE_BACK, NUMBER_REUSED, SAME_NUMBER_TWICE, SLOPPY_QUORUM,
@@ -41,7 +39,7 @@ pub(super) struct Operation {
     /// The nodes that take part: the key's replicas, and in a sloppy quorum others in their place.
     asked: Vec<NodeId>,
     /// The answers of this phase. In the first one, each is a copy of the key.
-    answers: BTreeMap<NodeId, Object>,
+    answers: SmallMap<NodeId, Object>,
     /// How often the messages of this phase were repeated.
     repetitions: u32,
 }
@@ -81,7 +79,7 @@ impl RingNode {
             op = OpId(cx.rng().random());
         }
         cx.probe(Probe::Begin { op });
-        let (phase, answers) = (Phase::Query, BTreeMap::new());
+        let (phase, answers) = (Phase::Query, SmallMap::new());
         let operation = Operation { ticket, ask, phase, asked: replicas, answers, repetitions: 0 };
         self.operations.insert(op, operation);
         self.start_phase(op, cx);

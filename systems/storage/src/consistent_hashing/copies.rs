@@ -1,7 +1,6 @@
 //! The copies that a node stores, and digests of them for anti-entropy.
 
-use std::collections::BTreeMap;
-
+use rashomon_core::SmallMap;
 use rashomon_kit::SharedMap;
 use rashomon_kit::kv::{Digest, Hasher};
 use serde::{Deserialize, Serialize};
@@ -14,7 +13,7 @@ use super::ring::KeyRange;
 pub struct Copies {
     pub(super) objects: SharedMap<String, Object>,
     /// Only `dynamo` has summaries.
-    pub(super) summaries: BTreeMap<KeyRange, Summary>,
+    pub(super) summaries: SmallMap<KeyRange, Summary>,
 }
 
 /// What a node has of one range of keys.

@@ -1,17 +1,16 @@
 //! Quorums on a ring, changes of the ring, and versions that agree in the end.
 
 use std::cell::Cell;
-use std::collections::BTreeSet;
 use std::fmt::Write;
 
 use insta::assert_snapshot;
-use rashomon_core::{NodeId, System};
+use rashomon_core::{NodeId, SmallSet, System};
 use rashomon_kit::testing::Scenario;
 
 use super::{ConsistentHashing, Dynamo, Message, OpId, Placement, Probe, Record, RingProtocol, Timer};
 
 fn placement(nodes: u16, modulo: bool) -> Placement {
-    Placement::new(&NodeId::first(nodes).into_iter().collect::<BTreeSet<NodeId>>(), 64, modulo)
+    Placement::new(&NodeId::first(nodes).into_iter().collect::<SmallSet<NodeId>>(), 64, modulo)
 }
 
 /// A key that these nodes store, the first replica first.

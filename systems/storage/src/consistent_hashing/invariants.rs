@@ -4,9 +4,9 @@
 //! Probes of different nodes arrive in any order, so invariants that compare two nodes use the timestamps of
 //! the probes. A missing probe never violates an invariant.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 
-use rashomon_core::{Invariant, NodeId, Time};
+use rashomon_core::{Invariant, NodeId, SmallMap, SmallSet, Time};
 use rashomon_kit::{all_equal, remember};
 
 use super::object::Version;
@@ -149,7 +149,7 @@ fn ring_complete() -> Invariant<Probe> {
 }
 
 fn one_ring_per_epoch() -> Invariant<Probe> {
-    let mut rings: BTreeMap<Epoch, (BTreeSet<NodeId>, NodeId)> = BTreeMap::new();
+    let mut rings: BTreeMap<Epoch, (SmallSet<NodeId>, NodeId)> = BTreeMap::new();
     Invariant::new(
         "one-ring-per-epoch",
         "two nodes in a ring with the same number have the same members",
@@ -165,7 +165,7 @@ fn one_ring_per_epoch() -> Invariant<Probe> {
 }
 
 fn rings_never_go_back() -> Invariant<Probe> {
-    let mut latest: BTreeMap<NodeId, Epoch> = BTreeMap::new();
+    let mut latest: SmallMap<NodeId, Epoch> = SmallMap::new();
     Invariant::new(
         "rings-never-go-back",
         "a node never returns to an earlier ring, also not in a restart",
@@ -250,7 +250,7 @@ fn strict_quorums() -> Invariant<Probe> {
                     "for {node}, {replicas:?} replicate key {key}, and N is {most_replicas}"
                 ));
             }
-            let answers: BTreeSet<NodeId> = answers.iter().map(|(node, _)| *node).collect();
+            let answers: SmallSet<NodeId> = answers.iter().map(|(node, _)| *node).collect();
             if answers.intersection(replicas).count() * 2 > replicas.len() {
                 return Ok(());
             }
@@ -304,7 +304,7 @@ fn durable_copies() -> Invariant<Probe> {
 /// later write in the old ring would not reach the new replicas.
 fn old_rings_end() -> Invariant<Probe> {
     let mut operations = Operations::default();
-    let mut entered: BTreeMap<NodeId, (Epoch, Time)> = BTreeMap::new();
+    let mut entered: SmallMap<NodeId, (Epoch, Time)> = SmallMap::new();
     Invariant::new(
         "old-rings-end",
         "a node that has entered a ring answers no later operation of an earlier ring",
@@ -371,7 +371,7 @@ mod tests {
     use super::super::ring::Placement;
     use super::*;
 
-    fn nodes(ids: &[u16]) -> BTreeSet<NodeId> {
+    fn nodes(ids: &[u16]) -> SmallSet<NodeId> {
         ids.iter().copied().map(NodeId).collect()
     }
 

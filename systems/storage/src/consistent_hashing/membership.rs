@@ -5,10 +5,8 @@
 //! another ring brings one of the two up to date. A node that is not in the ring replicates no key, but it
 //! serves clients.
 
-use std::collections::BTreeSet;
-
 use rashomon_core::rpc::{ErrorCode, RpcError};
-use rashomon_core::{MembershipChange, NodeId, Ticket};
+use rashomon_core::{MembershipChange, NodeId, SmallSet, Ticket};
 use rashomon_kit::names;
 use tracing::info;
 
@@ -21,7 +19,7 @@ use super::ring::{Epoch, Placement, Ring};
 #[derive(Debug)]
 pub(super) struct Seed {
     /// The nodes that have their keys of the present ring.
-    ready: BTreeSet<NodeId>,
+    ready: SmallSet<NodeId>,
     /// The requests to change the ring, which are answered when all members are ready.
     waiting: Vec<Ticket>,
 }
@@ -29,7 +27,7 @@ pub(super) struct Seed {
 impl Seed {
     /// The seed's state at its start. In the first ring, no node has keys to take over.
     pub(super) fn new(ring: &Ring) -> Seed {
-        let ready = if ring.epoch == Epoch(1) { ring.members.clone() } else { BTreeSet::new() };
+        let ready = if ring.epoch == Epoch(1) { ring.members.clone() } else { SmallSet::new() };
         Seed { ready, waiting: Vec::new() }
     }
 }

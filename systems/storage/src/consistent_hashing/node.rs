@@ -1,8 +1,6 @@
 //! A node: its copies of keys, and what it does as a replica.
 
-use std::collections::{BTreeMap, BTreeSet};
-
-use rashomon_core::{Node, NodeId, Ticket};
+use rashomon_core::{Node, NodeId, SmallMap, SmallSet, Ticket};
 use rashomon_kit::{few, names, snapshot_after_replay};
 use serde_json::{Value, json};
 
@@ -38,7 +36,7 @@ pub(super) struct RingNode {
     /// Only `dynamo` has ranges, and compares them.
     pub(super) ranges: KeyRanges,
     pub(super) comparisons: Comparisons,
-    pub(super) operations: BTreeMap<OpId, Operation>,
+    pub(super) operations: SmallMap<OpId, Operation>,
     /// The position in `config.nodes` of the node that it contacts next.
     pub(super) next_contact: usize,
     /// The number of records since the last checkpoint.
@@ -49,8 +47,8 @@ pub(super) struct RingNode {
 impl RingNode {
     /// Rebuilds a node from its log. The first ring has all nodes.
     pub(super) fn boot(config: Config, records: Vec<Record>) -> RingNode {
-        let all: BTreeSet<NodeId> = config.nodes.iter().copied().collect();
-        let place = |members: &BTreeSet<NodeId>| Placement::new(members, config.virtual_nodes, config.modulo);
+        let all: SmallSet<NodeId> = config.nodes.iter().copied().collect();
+        let place = |members: &SmallSet<NodeId>| Placement::new(members, config.virtual_nodes, config.modulo);
         let mut ranges = if config.is_strict() { KeyRanges::default() } else { KeyRanges::new(&place(&all)) };
         let mut ring = Ring { epoch: Epoch(1), members: all.clone(), before: all };
         let (mut ready, mut copies, logged) = (Some(Epoch(1)), Copies::default(), records.len());
@@ -79,7 +77,7 @@ impl RingNode {
             copies,
             ranges,
             comparisons: Comparisons::new(),
-            operations: BTreeMap::new(),
+            operations: SmallMap::new(),
             next_contact: 0,
             logged,
             recent,

@@ -3,16 +3,15 @@
 //! Merging is commutative, associative and idempotent, so copies that have merged the same changes are equal,
 //! in whatever order the changes arrived.
 
-use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 
-use rashomon_core::NodeId;
+use rashomon_core::{NodeId, SmallMap, SmallSet};
 use rashomon_kit::brief;
 use serde::{Deserialize, Serialize};
 
 /// The number of changes of a key that each node has coordinated, as far as a copy reflects them (Dynamo,
 /// 4.4: a vector clock).
-pub type VersionVector = BTreeMap<NodeId, u64>;
+pub type VersionVector = SmallMap<NodeId, u64>;
 
 /// A copy of a key: a register, and a set.
 ///
@@ -29,7 +28,7 @@ pub struct Object {
     pub seen: VersionVector,
     /// The elements that were added and not removed.
     #[serde(skip_serializing_if = "is_default")]
-    pub siblings: BTreeSet<Sibling>,
+    pub siblings: SmallSet<Sibling>,
 }
 
 /// A version of a register. The later one is the greater.
@@ -137,6 +136,7 @@ impl fmt::Debug for Sibling {
 
 #[cfg(test)]
 mod tests {
+
     use proptest::prelude::*;
 
     use super::*;
@@ -193,7 +193,7 @@ mod tests {
         let number = first.next_change(one);
         first.siblings.insert(Sibling(one, number, 8));
         first.merge(&second);
-        assert_eq!(first.siblings, BTreeSet::from([Sibling(one, 2, 8)]));
+        assert_eq!(first.siblings, SmallSet::from([Sibling(one, 2, 8)]));
         assert!(first.has_seen(&second.seen) && !second.has_seen(&first.seen));
     }
 }

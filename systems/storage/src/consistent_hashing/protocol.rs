@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use rashomon_core::{Map, MembershipChange, NodeId, Protocol, Value};
+use rashomon_core::{Map, MembershipChange, NodeId, Protocol, SmallSet, Value};
 use rashomon_kit::kv::{Digest, key};
 use rashomon_kit::{debug_as_display, display_inner};
 use serde::{Deserialize, Serialize};
@@ -113,7 +113,7 @@ pub enum Record {
 #[expect(missing_docs, reason = "the documentation of each variant explains its fields")]
 pub enum Probe {
     /// A node starts, or enters a ring.
-    Enter { epoch: Epoch, members: BTreeSet<NodeId> },
+    Enter { epoch: Epoch, members: SmallSet<NodeId> },
     /// A member moves on to a later ring. `ready` says whether it had received all its keys of the ring that
     /// it leaves.
     Leave { epoch: Epoch, next: Epoch, ready: bool },
@@ -139,7 +139,7 @@ pub enum Probe {
         epoch: Epoch,
         key: String,
         is_query: bool,
-        replicas: BTreeSet<NodeId>,
+        replicas: SmallSet<NodeId>,
         most_replicas: usize,
         answers: Vec<(NodeId, Version)>,
     },

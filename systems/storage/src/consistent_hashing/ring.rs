@@ -9,9 +9,7 @@
 //! (Karger et al., *monotonicity*). With *hash modulo the number of nodes* a change of that number moves
 //! nearly every key.
 
-use std::collections::BTreeSet;
-
-use rashomon_core::NodeId;
+use rashomon_core::{NodeId, SmallSet};
 use rashomon_kit::kv::Hasher;
 use rashomon_kit::{debug_as_display, display_inner};
 use serde::{Deserialize, Serialize};
@@ -29,9 +27,9 @@ pub struct Ring {
     /// Its number.
     pub epoch: Epoch,
     /// The nodes that store keys.
-    pub members: BTreeSet<NodeId>,
+    pub members: SmallSet<NodeId>,
     /// The members of the ring before, which have the keys that others take over.
-    pub before: BTreeSet<NodeId>,
+    pub before: SmallSet<NodeId>,
 }
 
 /// The keys between two neighbouring virtual nodes, if every node were a member. They have the same replicas
@@ -92,7 +90,7 @@ pub struct Placement {
 
 impl Placement {
     /// The placement of keys on these nodes.
-    pub fn new(members: &BTreeSet<NodeId>, virtual_nodes: u64, modulo: bool) -> Placement {
+    pub fn new(members: &SmallSet<NodeId>, virtual_nodes: u64, modulo: bool) -> Placement {
         let position =
             |node: &NodeId, index| Hasher::new("virtual node").number(node.0.into()).number(index).finish().0;
         let mut circle: Vec<(u64, NodeId)> = members

@@ -13,10 +13,9 @@
 //! could then be on two of four, and next on one of three. So in such a ring all members read all keys before
 //! the next change.
 
-use std::collections::BTreeMap;
 use std::ops::Bound;
 
-use rashomon_core::NodeId;
+use rashomon_core::{NodeId, SmallMap};
 use tracing::info;
 
 use super::bugs::RING_CHANGE_WITHOUT_TRANSFER;
@@ -27,7 +26,7 @@ use super::protocol::{Message, Probe, Record, Timer};
 use super::ring::Epoch;
 
 /// The members of the ring before that have not sent everything, and the last key that each has sent.
-pub(super) type Transfer = BTreeMap<NodeId, Option<String>>;
+pub(super) type Transfer = SmallMap<NodeId, Option<String>>;
 
 impl RingNode {
     /// Starts to read the keys that the node takes over with its ring, unless it has them.

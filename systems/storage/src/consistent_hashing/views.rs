@@ -50,9 +50,8 @@ fn ring(virtual_nodes: u64, modulo: bool) -> StateView<Probe> {
 
 #[cfg(test)]
 mod tests {
-    use std::collections::BTreeSet;
 
-    use rashomon_core::NodeId;
+    use rashomon_core::{NodeId, SmallSet};
     use rashomon_kit::testing::shown;
 
     use super::*;
@@ -83,7 +82,7 @@ mod tests {
     fn parts_that_move() {
         let moved = |modulo| {
             let owners = |count| {
-                let members: BTreeSet<NodeId> = NodeId::first(count).into_iter().collect();
+                let members: SmallSet<NodeId> = NodeId::first(count).into_iter().collect();
                 Placement::new(&members, 64, modulo).owners(RING_PARTS).collect::<Vec<_>>()
             };
             owners(4).iter().zip(owners(3)).filter(|(one, other)| *one != other).count()

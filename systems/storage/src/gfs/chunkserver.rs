@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use rand::RngExt;
-use rashomon_core::{BootError, Node, NodeId};
+use rashomon_core::{BootError, Node, NodeId, SmallMap, SmallSet};
 use serde_json::{Value, json};
 use tracing::info;
 
@@ -54,7 +54,7 @@ struct Lease {
     round: Round,
     secondaries: Vec<NodeId>,
     /// The mutations that some secondaries have not confirmed, by serial number.
-    pending: BTreeMap<u64, Pending>,
+    pending: SmallMap<u64, Pending>,
     /// The number of the latest attempt of each operation. Earlier attempts are delayed messages, and are
     /// ignored.
     attempts: BTreeMap<OpId, u32>,
@@ -67,7 +67,7 @@ struct Pending {
     client: NodeId,
     attempt: Attempt,
     at: u32,
-    waiting: BTreeSet<NodeId>,
+    waiting: SmallSet<NodeId>,
 }
 
 impl Pending {
@@ -221,7 +221,7 @@ impl Chunkserver {
         if let Some(lease) = &mut replica.lease {
             lease.round = round;
         } else {
-            let (pending, attempts) = (BTreeMap::new(), BTreeMap::new());
+            let (pending, attempts) = (SmallMap::new(), BTreeMap::new());
             // A client waits for each new lease. With more than the paper's three replicas, its data may
             // still be in the pipeline when the first extension is due.
             let is_used = secondaries.len() > 2;

@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 use rand::RngExt;
 use rand::seq::SliceRandom;
 use rashomon_core::rpc::{ErrorCode, RpcError};
-use rashomon_core::{Node, Ticket, Time};
+use rashomon_core::{Node, SmallMap, Ticket, Time};
 use rashomon_kit::{few, few_entries, names};
 use serde_json::{Value, json};
 
@@ -34,7 +34,7 @@ pub(super) struct Client {
     files: BTreeMap<String, (Time, Vec<Location>)>,
     /// Cached locations of the chunks that were written, by file and index. Each names a primary.
     changed: BTreeMap<(String, u32), Location>,
-    operations: BTreeMap<OpId, Operation>,
+    operations: SmallMap<OpId, Operation>,
 }
 
 #[derive(Debug)]
@@ -59,7 +59,7 @@ enum Task {
     /// chunk.
     Append { index: Option<u32>, data: Data, location: Option<Location> },
     /// The chunks so far, and the contents of those that have arrived.
-    Read { replica: Option<usize>, locations: Vec<Location>, blocks: BTreeMap<Handle, Blocks> },
+    Read { replica: Option<usize>, locations: Vec<Location>, blocks: SmallMap<Handle, Blocks> },
 }
 
 impl Operation {
@@ -80,7 +80,7 @@ impl Operation {
 
 impl Client {
     pub(super) fn new(config: Config) -> Client {
-        Client { config, files: BTreeMap::new(), changed: BTreeMap::new(), operations: BTreeMap::new() }
+        Client { config, files: BTreeMap::new(), changed: BTreeMap::new(), operations: SmallMap::new() }
     }
 
     fn begin(&mut self, ticket: Ticket, file: String, task: Task, cx: &mut Cx<'_>) {
@@ -372,7 +372,7 @@ impl Node<GfsProtocol> for Client {
                 if fresh {
                     self.files.remove(&key);
                 }
-                (key, Task::Read { replica, locations: Vec::new(), blocks: BTreeMap::new() })
+                (key, Task::Read { replica, locations: Vec::new(), blocks: SmallMap::new() })
             }
             _ => {
                 let error = RpcError::new(ErrorCode::MalformedRequest, "too many blocks, or none");

@@ -6,7 +6,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use rashomon_core::{Invariant, NodeId};
+use rashomon_core::{Invariant, NodeId, SmallMap};
 use rashomon_kit::{Claims, remember};
 
 use super::protocol::{Handle, OpId, Probe, Version};
@@ -84,7 +84,7 @@ fn replicas_advance() -> Invariant<Probe> {
         /// The last attempt of each operation in this version.
         attempts: BTreeMap<OpId, u32>,
     }
-    let mut servers: BTreeMap<NodeId, BTreeMap<Handle, Progress>> = BTreeMap::new();
+    let mut servers: SmallMap<NodeId, BTreeMap<Handle, Progress>> = SmallMap::new();
     let promise = "a replica takes versions, mutations and attempts in rising order, each once (3.1, 4.5)";
     Invariant::new("replicas-advance", promise, move |_, node, probe| {
         let replicas = servers.entry(node).or_default();
@@ -180,7 +180,7 @@ fn versions_durable() -> Invariant<Probe> {
     /// The version of each chunk, and the serial number in it.
     type Disk = BTreeMap<Handle, (Version, u64)>;
     // What each node has reported, and what it has read so far while it starts.
-    let mut disks: BTreeMap<NodeId, (Disk, Disk)> = BTreeMap::new();
+    let mut disks: SmallMap<NodeId, (Disk, Disk)> = SmallMap::new();
     let mut used: Claims<(Handle, (Version, u64))> = Claims::default();
     let mut master: Option<NodeId> = None;
     let promise = "a version is on the disks before it is used, and no restart goes back (2.6.3, 4.5)";
@@ -257,7 +257,7 @@ fn replicas_restored() -> Invariant<Probe> {
         "after the faults, every chunk has enough replicas, and none is stale (4.3, 4.4)",
         |status| {
             let mut master = None;
-            let mut servers: BTreeMap<NodeId, BTreeMap<Handle, Version>> = BTreeMap::new();
+            let mut servers: SmallMap<NodeId, BTreeMap<Handle, Version>> = SmallMap::new();
             for (node, probe) in status {
                 match probe {
                     Probe::Chunks { copies, versions, .. } => master = Some((*copies, versions)),
@@ -337,6 +337,7 @@ fn caches_expire() -> Invariant<Probe> {
 
 #[cfg(test)]
 mod tests {
+    use rashomon_core::SmallSet;
     use rashomon_kit::testing;
 
     use super::*;
@@ -361,7 +362,7 @@ mod tests {
     #[test]
     fn a_version_is_not_on_a_disk() {
         let version = |time, version| {
-            let (file, replicas) = ("f".to_owned(), BTreeSet::from([NodeId(4)]));
+            let (file, replicas) = ("f".to_owned(), SmallSet::from([NodeId(4)]));
             (time, 1, Probe::Version { chunk: CHUNK, file, version, replicas })
         };
         let (start, broken) = (|| (3, 4, Probe::Start), ["versions-durable"]);
@@ -379,7 +380,7 @@ mod tests {
         assert_eq!(violated(&[primary(4, 1), primary(4, 1)]), ["one-primary"]);
         assert_eq!(violated(&[primary(4, 1), primary(5, 1)]), ["one-primary"]);
         let version = |process, number| {
-            let (file, replicas) = ("f".to_owned(), BTreeSet::new());
+            let (file, replicas) = ("f".to_owned(), SmallSet::new());
             (0, 1, Probe::Version { chunk: CHUNK, file, version: Version(process, number), replicas })
         };
         assert_eq!(violated(&[version(1, 9), version(2, 1)]), [""; 0]);
@@ -407,7 +408,7 @@ mod tests {
 
     #[test]
     fn a_stale_replica_gets_a_new_version() {
-        let (file, replicas) = ("f".to_owned(), BTreeSet::new());
+        let (file, replicas) = ("f".to_owned(), SmallSet::new());
         let logged = (1, 1, Probe::Version { chunk: CHUNK, file, version: VERSION, replicas });
         let raised = |from, to| {
             let (from, version) = (Version(1, from), Version(1, to));

@@ -3,10 +3,10 @@
 //! The operation log has the files, their chunks and the versions of these. Which chunkserver has which chunk
 //! is not in it: chunkservers know that best, and report it (4.1).
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 
 use rand::seq::IteratorRandom;
-use rashomon_core::{BootError, Node, NodeId};
+use rashomon_core::{BootError, Node, NodeId, SmallMap, SmallSet};
 use rashomon_kit::names;
 use serde_json::{Value, json};
 use tracing::{info, warn};
@@ -46,7 +46,7 @@ pub(super) struct Master {
     /// All chunks, indexed by handle.
     chunks: Vec<Chunk>,
     /// The chunkservers that send heartbeats.
-    alive: BTreeSet<NodeId>,
+    alive: SmallSet<NodeId>,
     /// Whether the master has restarted and is still learning where the replicas are. It must not raise a
     /// version yet, since that would make the unreported replicas stale.
     awaits_reports: bool,
@@ -59,7 +59,7 @@ struct Chunk {
     file: String,
     version: Version,
     /// The chunkservers with an up-to-date replica.
-    replicas: BTreeSet<NodeId>,
+    replicas: SmallSet<NodeId>,
     state: State,
     /// Whether the master has tried to copy this chunk since the last lease, successfully or not.
     was_repaired: bool,
@@ -73,11 +73,11 @@ enum State {
     #[default]
     Idle,
     /// All up-to-date replicas get a new version, so that those that are away can be recognised later (4.5).
-    Raising { version: Version, asked: u32, waiting: BTreeSet<NodeId>, confirmed: BTreeMap<NodeId, Round> },
+    Raising { version: Version, asked: u32, waiting: SmallSet<NodeId>, confirmed: SmallMap<NodeId, Round> },
     /// There are too few replicas, and these chunkservers get one each.
-    Copying { to: BTreeSet<NodeId> },
+    Copying { to: SmallSet<NodeId> },
     /// The primary may order mutations, which all these replicas apply.
-    Leased { primary: NodeId, replicas: BTreeSet<NodeId> },
+    Leased { primary: NodeId, replicas: SmallSet<NodeId> },
 }
 
 impl Chunk {
@@ -96,7 +96,7 @@ impl Master {
     /// Rebuilds a master from its operation log.
     pub(super) fn boot(config: Config, records: Vec<Record>) -> Result<Master, BootError> {
         let journal = Journal::new(records.len(), config.checkpoint_every);
-        let (files, chunks, alive) = (BTreeMap::new(), Vec::new(), BTreeSet::new());
+        let (files, chunks, alive) = (BTreeMap::new(), Vec::new(), SmallSet::new());
         let awaits_reports = !records.is_empty();
         let mut master = Master {
             config,
@@ -133,7 +133,7 @@ impl Master {
     fn add(&mut self, file: String) {
         let handle = Handle(self.chunks.len() as u32);
         self.files.entry(file.clone()).or_default().push(handle);
-        let (version, replicas) = (Version::default(), BTreeSet::new());
+        let (version, replicas) = (Version::default(), SmallSet::new());
         self.chunks.push(Chunk {
             file,
             version,
@@ -216,8 +216,8 @@ impl Master {
             return;
         }
         let is_new = chunk.version == Version::default() && chunk.replicas.is_empty();
-        let replicas = if is_new { self.emptiest(&BTreeSet::new()) } else { chunk.replicas.clone() };
-        let waiting: BTreeSet<NodeId> = replicas.intersection(&self.alive).copied().collect();
+        let replicas = if is_new { self.emptiest(&SmallSet::new()) } else { chunk.replicas.clone() };
+        let waiting: SmallSet<NodeId> = replicas.intersection(&self.alive).copied().collect();
         if waiting.is_empty() {
             return;
         }
@@ -227,17 +227,17 @@ impl Master {
             && chunk.version != Version::default()
             && waiting.len() >= self.config.copies;
         let version = if keeps_version { chunk.version } else { Version(self.process, self.raised) };
-        self.chunk(handle).state = State::Raising { version, asked: 0, waiting, confirmed: BTreeMap::new() };
+        self.chunk(handle).state = State::Raising { version, asked: 0, waiting, confirmed: SmallMap::new() };
         self.ask_for_version(handle, cx);
     }
 
     /// Whether a chunk has too few replicas, and there is a chunkserver for another one.
-    fn lacks_replicas(&self, replicas: &BTreeSet<NodeId>) -> bool {
+    fn lacks_replicas(&self, replicas: &SmallSet<NodeId>) -> bool {
         replicas.len() < self.config.copies && !self.alive.is_subset(replicas)
     }
 
     /// The chunkservers with the fewest replicas, as many as a chunk needs beside `others` (4.2).
-    fn emptiest(&self, others: &BTreeSet<NodeId>) -> BTreeSet<NodeId> {
+    fn emptiest(&self, others: &SmallSet<NodeId>) -> SmallSet<NodeId> {
         let newest = self.chunks.iter().rev().take(BALANCED_CHUNKS);
         let load = |server: &NodeId| newest.clone().filter(|chunk| chunk.replicas.contains(server)).count();
         let mut servers: Vec<NodeId> = self.alive.difference(others).copied().collect();
@@ -317,7 +317,7 @@ impl Master {
     }
 
     /// Gives one of the replicas the lease. The others are its secondaries (3.1).
-    fn grant_lease(&mut self, handle: Handle, confirmed: &BTreeMap<NodeId, Round>, cx: &mut Cx<'_>) {
+    fn grant_lease(&mut self, handle: Handle, confirmed: &SmallMap<NodeId, Round>, cx: &mut Cx<'_>) {
         let Some((primary, round)) = confirmed.iter().choose(cx.rng()) else { return };
         let replicas = confirmed.keys().copied().collect();
         let chunk = self.chunk(handle);

@@ -1,9 +1,8 @@
 //! What the master, chunkservers and clients exchange.
 
-use std::collections::BTreeSet;
 use std::fmt;
 
-use rashomon_core::{NodeId, Protocol};
+use rashomon_core::{NodeId, Protocol, SmallSet};
 use rashomon_kit::kv::key;
 use rashomon_kit::{debug_as_display, display_inner};
 use serde::{Deserialize, Serialize};
@@ -221,7 +220,7 @@ impl Record {
 #[expect(missing_docs, reason = "the fields are named like those of messages")]
 pub enum Probe {
     /// The master has a new version of a chunk on its disk. These chunkservers have confirmed it.
-    Version { chunk: Handle, file: String, version: Version, replicas: BTreeSet<NodeId> },
+    Version { chunk: Handle, file: String, version: Version, replicas: SmallSet<NodeId> },
     /// A part of what a node has read from its disk: chunks, with their version and the last serial number in
     /// it. For a deleted replica that is `u64::MAX`, since it takes nothing more in this version.
     Restore { chunks: Vec<(Handle, (Version, u64))> },

@@ -1,8 +1,8 @@
 //! The views that the HTML report shows of the file system's state.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 
-use rashomon_core::{NodeId, StateView};
+use rashomon_core::{NodeId, SmallMap, SmallSet, StateView};
 use rashomon_kit::{names, remember};
 
 use super::protocol::{Handle, Probe, Version};
@@ -14,9 +14,9 @@ struct Chunk {
     file: String,
     version: Version,
     /// The primary of this version. A seeded bug makes two.
-    primaries: BTreeSet<NodeId>,
+    primaries: SmallSet<NodeId>,
     /// The version of each replica.
-    replicas: BTreeMap<NodeId, Version>,
+    replicas: SmallMap<NodeId, Version>,
 }
 
 impl Chunk {

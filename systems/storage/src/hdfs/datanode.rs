@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use rashomon_core::{BootError, Node, NodeId};
+use rashomon_core::{BootError, Node, NodeId, SmallMap};
 use rashomon_kit::few_entries;
 use serde_json::{Value, json};
 use tracing::info;
@@ -22,7 +22,7 @@ pub(super) struct DataNode {
     /// The stamp that each block had when its replica was deleted here.
     deleted: BTreeMap<BlockId, Stamp>,
     /// The recoveries of which this DataNode is the primary.
-    pub(super) recoveries: BTreeMap<BlockId, Recovery>,
+    pub(super) recoveries: SmallMap<BlockId, Recovery>,
     /// The last replica that a heartbeat has named.
     reported: Option<BlockId>,
     journal: Journal,
@@ -100,7 +100,7 @@ impl DataNode {
             config,
             replicas,
             deleted,
-            recoveries: BTreeMap::new(),
+            recoveries: SmallMap::new(),
             reported: None,
             journal,
             recent,

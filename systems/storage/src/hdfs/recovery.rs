@@ -5,9 +5,7 @@
 //! and the shortest one is long enough. Each DataNode logs that it has stopped the writer. Otherwise its
 //! replica could grow after a restart, and a late message with the old length would truncate flushed values.
 
-use std::collections::{BTreeMap, BTreeSet};
-
-use rashomon_core::NodeId;
+use rashomon_core::{NodeId, SmallMap, SmallSet};
 use tracing::info;
 
 use super::bugs::REPLICAS_NOT_TRUNCATED;
@@ -20,9 +18,9 @@ use super::system::Cx;
 pub(super) struct Recovery {
     stamp: Stamp,
     /// The DataNodes that have not answered.
-    waiting: BTreeSet<NodeId>,
+    waiting: SmallSet<NodeId>,
     /// How long the replicas are.
-    lengths: BTreeMap<NodeId, u32>,
+    lengths: SmallMap<NodeId, u32>,
     /// The length to which all replicas are truncated, once the primary has chosen it.
     agreed: Option<u32>,
     /// The DataNodes whose replicas have this length.
@@ -78,11 +76,11 @@ impl DataNode {
     ) {
         let me = cx.me();
         let Some(length) = self.stop_writer(block, stamp, cx) else { return };
-        let waiting: BTreeSet<NodeId> = replicas.into_iter().filter(|node| *node != me).collect();
+        let waiting: SmallSet<NodeId> = replicas.into_iter().filter(|node| *node != me).collect();
         for other in &waiting {
             cx.send(*other, Message::Stop { block, stamp });
         }
-        let lengths = BTreeMap::from([(me, length)]);
+        let lengths = SmallMap::from([(me, length)]);
         self.recoveries.insert(block, Recovery { stamp, waiting, lengths, agreed: None, equal: Vec::new() });
         self.wait(block, cx);
     }

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use rashomon_core::{NodeId, StateView};
+use rashomon_core::{NodeId, SmallMap, StateView};
 use rashomon_kit::{names, remember};
 
 use super::protocol::{BlockId, Probe, Stamp};
@@ -15,7 +15,7 @@ struct Block {
     file: Option<String>,
     stamp: Stamp,
     /// The stamp of each replica.
-    replicas: BTreeMap<NodeId, Stamp>,
+    replicas: SmallMap<NodeId, Stamp>,
 }
 
 impl Block {

@@ -3,12 +3,12 @@
 //! It sends what it needs in the present phase, and repeats that until it has an answer. If DataNodes do not
 //! answer, it goes on without them: pipeline recovery.
 
-use std::collections::{BTreeSet, VecDeque};
+use std::collections::VecDeque;
 use std::time::Duration;
 
 use rand::RngExt;
 use rashomon_core::rpc::{ErrorCode, RpcError};
-use rashomon_core::{NodeId, Ticket};
+use rashomon_core::{NodeId, SmallSet, Ticket};
 use rashomon_kit::names;
 use tracing::warn;
 
@@ -65,7 +65,7 @@ enum Phase {
     /// The writer asks for a new stamp, and for the next block if this one is finished.
     Stamping { is_finished: bool },
     /// The writer sends the new stamp to the DataNodes. Those in `waiting` have not confirmed it yet.
-    Preparing { waiting: BTreeSet<NodeId> },
+    Preparing { waiting: SmallSet<NodeId> },
     /// The NameNode logs the new pipeline.
     Updating,
     /// Packets go through the pipeline.

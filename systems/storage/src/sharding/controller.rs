@@ -4,10 +4,8 @@
 //! has the configuration of epoch 7. It is set only if it was never set before. So there is one configuration
 //! for each epoch, also if two leaders make one at the same time.
 
-use std::collections::BTreeMap;
-
 use rashomon_consensus::raft;
-use rashomon_core::{BootError, Node, NodeId};
+use rashomon_core::{BootError, Node, NodeId, SmallMap};
 use rashomon_kit::few;
 use rashomon_kit::kv::{Command, Machine, Proposal, Query, Reply};
 use serde_json::Value;
@@ -25,7 +23,7 @@ pub(super) struct Controller {
     config: Config,
     replica: Replica<Machine>,
     /// The last epoch whose moves each group has finished, as far as this node knows.
-    reached: BTreeMap<Group, Epoch>,
+    reached: SmallMap<Group, Epoch>,
 }
 
 impl Controller {
@@ -41,7 +39,7 @@ impl Controller {
         };
         let records = records.into_iter().map(own).collect::<Result<_, _>>()?;
         let replica = Replica::boot(CONTROLLERS, raft, records)?;
-        Ok(Controller { config, replica, reached: BTreeMap::new() })
+        Ok(Controller { config, replica, reached: SmallMap::new() })
     }
 
     /// The configuration of an epoch, if it is committed and this node knows it. It never changes.

@@ -12,7 +12,7 @@ use std::cell::Cell;
 use std::collections::BTreeMap;
 
 use rashomon_consensus::raft;
-use rashomon_core::{Invariant, NodeId};
+use rashomon_core::{Invariant, NodeId, SmallMap};
 use rashomon_kit::kv::Fingerprint;
 use rashomon_kit::remember;
 
@@ -188,7 +188,7 @@ fn all_caught_up() -> Invariant<Probe> {
 fn of_raft() -> impl Iterator<Item = Invariant<Probe>> {
     let all = raft::invariants::all().into_iter().enumerate();
     all.filter(|(_, invariant)| !invariant.needs_recovery()).map(|(position, invariant)| {
-        let mut groups: BTreeMap<Group, Invariant<raft::Probe>> = BTreeMap::new();
+        let mut groups: SmallMap<Group, Invariant<raft::Probe>> = SmallMap::new();
         let in_groups = Invariant::new(invariant.name, invariant.promise, move |at, node, probe| {
             let Probe::Raft { group, report } = probe else { return Ok(()) };
             let own = groups.entry(*group).or_insert_with(|| raft::invariants::all().swap_remove(position));

@@ -4,9 +4,10 @@
 //! servers agree at which command a shard begins or ends to belong to the group. The leader puts whatever
 //! arrives into the log. Whether it still applies is decided here, by the state at that entry.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 
 use rashomon_consensus::raft::{Cx, StateMachine};
+use rashomon_core::SmallMap;
 use rashomon_core::rpc::RpcError;
 use rashomon_kit::few_entries;
 use rashomon_kit::kv::{
@@ -81,7 +82,7 @@ pub enum Chunk {
 pub struct Shards {
     group: Group,
     configuration: Configuration,
-    stores: BTreeMap<Shard, Store>,
+    stores: SmallMap<Shard, Store>,
     /// Probes that the server has not emitted yet. They are not part of the replicated state.
     pub(super) reports: Vec<Probe>,
 }

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use rashomon_consensus::raft::{self, Term};
-use rashomon_core::StateView;
+use rashomon_core::{SmallMap, StateView};
 
 use super::configuration::{Epoch, Group, Shard};
 use super::protocol::Probe;
@@ -54,7 +54,7 @@ fn shards() -> StateView<Probe> {
 }
 
 fn leaders() -> StateView<Probe> {
-    let mut terms: BTreeMap<Group, Term> = BTreeMap::new();
+    let mut terms: SmallMap<Group, Term> = SmallMap::new();
     StateView::new(
         "Leaders",
         "The leader of each group, and its term. The controllers are group 0.",

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use rashomon_core::{Fault, FaultKind, Map, Value};
+use rashomon_core::{Fault, FaultKind, Map, OrderBy, Value};
 use rashomon_plan::{Nemesis, Plan, PlanError, Random, Request, Script, ScriptStep};
 use rashomon_results::CommandLine;
 use rashomon_run::interpreter::STEADY_MARGIN;
@@ -196,7 +196,7 @@ fn kinds(are_named: bool, plans: &[Plan]) -> Vec<FaultKind> {
     if !are_named && common.iter().any(|kind| DEFAULT_KINDS.contains(kind)) {
         common.retain(|kind| DEFAULT_KINDS.contains(kind));
     }
-    common.sort_by(|one, other| one.name().cmp(other.name()));
+    common.order_by(|one, other| one.name().cmp(other.name()));
     common
 }
 

@@ -1,13 +1,13 @@
 //! Runs the smaller plans that shrinking proposes against real processes, shows progress, and deletes the
 //! folders of these runs.
 
-use std::collections::BTreeMap;
 use std::fs;
 use std::ops::ControlFlow;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use indicatif::ProgressBar;
+use rashomon_core::SmallMap;
 use rashomon_live::logging::OrLog;
 use rashomon_plan::Plan;
 use rashomon_report::index;
@@ -129,7 +129,7 @@ impl Runner for LiveRunner<'_> {
                 self.driver.run(plan, &command_of_file("test", self.file), &mut Waits(&self.bar, phase)),
             )
         };
-        let mut outcomes = BTreeMap::new();
+        let mut outcomes = SmallMap::new();
         self.driver.for_each(plans.iter().enumerate(), execute, |(position, outcome)| {
             let outcome = outcome.map(|FinishedRun { folder, verdict, failure, .. }| RunSummary {
                 folder,

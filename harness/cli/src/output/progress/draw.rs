@@ -1,10 +1,9 @@
 //! Turns the [state](super::state) of the live view into lines of text. All functions here are pure.
 
-use std::collections::BTreeMap;
 use std::time::Duration;
 
 use console::{Style, measure_text_width, truncate_str};
-use rashomon_core::NodeId;
+use rashomon_core::{NodeId, OrderBy, SmallMap};
 use rashomon_results::terminal::wrap;
 use rashomon_run::progress::Phase;
 
@@ -94,7 +93,7 @@ impl Canvas {
             followed.push((at.since(fault.begun), format!("{leader} leads")));
         }
         followed.extend(fault.length().map(|length| (length, "healed".to_owned())));
-        followed.sort_by_key(|(after, _)| *after);
+        followed.order_by_key(|(after, _)| *after);
         let describe =
             |(after, what): &(Duration, String)| format!("{what} after {:.1} s", after.as_secs_f64());
         let followed = followed.iter().map(describe).collect::<Vec<_>>().join("; ");
@@ -179,7 +178,7 @@ impl Canvas {
 
     /// The leader, and how many nodes are in each condition.
     fn census(self, run: &Run) -> String {
-        let mut counts = BTreeMap::<Mark, usize>::new();
+        let mut counts = SmallMap::<Mark, usize>::new();
         let mut parts = Vec::new();
         for node in &run.nodes {
             let mark = run.mark(node);

@@ -1,9 +1,8 @@
 //! Progress as plain lines, for a file or the log of a CI job.
 
-use std::collections::BTreeMap;
 use std::time::Duration;
 
-use rashomon_core::{FaultId, Kind, Time};
+use rashomon_core::{FaultId, Kind, SmallMap, Time};
 use rashomon_plan::Plan;
 use rashomon_results::trials::TrialStatus;
 use rashomon_run::progress::{Event, Observer, Phase};
@@ -27,7 +26,7 @@ struct Status {
     ok: u64,
     fail: u64,
     info: u64,
-    faults: BTreeMap<FaultId, String>,
+    faults: SmallMap<FaultId, String>,
     /// The time and the number of completions at the last update of `rate`.
     window: (Time, u64),
     rate: f64,

@@ -1,9 +1,11 @@
 //! What the live view knows. Its size does not grow with the length of a run.
 
-use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::collections::VecDeque;
 use std::time::Duration;
 
-use rashomon_core::{Disruption, Downtime, FaultId, FaultKind, Kind, NodeId, Process, Roles, Time};
+use rashomon_core::{
+    Disruption, Downtime, FaultId, FaultKind, Kind, NodeId, Process, Roles, SmallMap, SmallSet, Time,
+};
 use rashomon_plan::Plan;
 use rashomon_run::progress::{Event, NodeStates, Phase};
 
@@ -26,7 +28,7 @@ pub(super) struct State {
     /// `None` for a single run.
     pub(super) suite: Option<Suite>,
     /// The running cases, in the order in which they began.
-    pub(super) cases: BTreeMap<u64, Case>,
+    pub(super) cases: SmallMap<u64, Case>,
     pub(super) unprinted: Unprinted,
 }
 
@@ -130,7 +132,7 @@ pub(super) struct Fault {
     id: FaultId,
     pub(super) kind: FaultKind,
     pub(super) target: String,
-    nodes: BTreeSet<NodeId>,
+    nodes: SmallSet<NodeId>,
     cuts_links: bool,
     pub(super) begun: Time,
     pub(super) healed: Option<Time>,
@@ -427,13 +429,13 @@ impl Fault {
 }
 
 /// The nodes whose strips show a fault.
-fn hit_nodes(disruption: &Disruption, nodes: &[Node]) -> BTreeSet<NodeId> {
+fn hit_nodes(disruption: &Disruption, nodes: &[Node]) -> SmallSet<NodeId> {
     let ids = nodes.iter().map(|node| node.id);
     match disruption {
         // A partition cuts links of every node. Leave out the nodes that have lost the fewest, which are the
         // largest side, unless all have lost as many.
         Disruption::Links { links, .. } => {
-            let mut counts: BTreeMap<NodeId, usize> = ids.map(|id| (id, 0)).collect();
+            let mut counts: SmallMap<NodeId, usize> = ids.map(|id| (id, 0)).collect();
             for end in links.iter().flat_map(|link| [link.from, link.to]) {
                 counts.entry(end).and_modify(|count| *count += 1);
             }

@@ -202,7 +202,8 @@ impl Shape<'_> {
             Type::Tuple(tuple) => ("Tuple".to_owned(), tuple.elems.iter().collect()),
             Type::Path(named) => {
                 let last = named.path.segments.last().unwrap();
-                (last.ident.to_string(), type_arguments(&last.arguments))
+                // A small collection is stored like a B-tree.
+                (last.ident.to_string().replace("Small", "BTree"), type_arguments(&last.arguments))
             }
             _ => panic!("{}: the type of {path} has no shape", file.display()),
         };

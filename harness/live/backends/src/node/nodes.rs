@@ -1,13 +1,12 @@
 //! All nodes of a run.
 
-use std::collections::{BTreeMap, BTreeSet};
 use std::net::Ipv4Addr;
 use std::ops::{Index, IndexMut};
 use std::sync::Arc;
 use std::thread::JoinHandle;
 use std::time::{Duration, Instant};
 
-use rashomon_core::{ActiveClock, NodeId, WorldError};
+use rashomon_core::{ActiveClock, NodeId, SmallMap, SmallSet, WorldError};
 use rashomon_process::doing;
 use rashomon_process::lifecycle::{Lifecycle, ProcessState};
 use rashomon_process::logging::OrLog;
@@ -23,7 +22,7 @@ use crate::config::Config;
 #[derive(Debug)]
 pub struct Nodes {
     ids: Vec<NodeId>,
-    by_id: BTreeMap<NodeId, Node>,
+    by_id: SmallMap<NodeId, Node>,
     /// The threads that read the output of processes that have ended.
     readers: Vec<JoinHandle<()>>,
 }
@@ -32,12 +31,12 @@ impl Nodes {
     /// Creates the folder of each node. No node has been started yet.
     pub fn create(
         config: &Arc<Config>,
-        machines: BTreeMap<NodeId, Machine>,
+        machines: SmallMap<NodeId, Machine>,
         addresses: NodeAddresses,
         clock: &ActiveClock,
     ) -> Result<Nodes, WorldError> {
         let addresses = Arc::new(addresses);
-        let mut nodes = BTreeMap::new();
+        let mut nodes = SmallMap::new();
         for (id, machine) in machines {
             let dir = config.dir.join("nodes").join(id.to_string());
             let data = dir.join("data");
@@ -103,7 +102,7 @@ impl Nodes {
     /// indirectly.
     pub fn dependencies(&self, id: NodeId) -> Vec<NodeId> {
         let Some(own) = self[id].context() else { return Vec::new() };
-        let mut earlier = BTreeSet::new();
+        let mut earlier = SmallSet::new();
         let mut next = vec![own.position().0];
         while let Some(role) = next.pop().map(|position| &own.program.roles[position]) {
             next.extend(

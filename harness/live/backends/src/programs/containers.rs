@@ -1,12 +1,11 @@
 //! The files of the nodes that run in containers, and of the container in which the user's tests run.
 
-use std::collections::BTreeMap;
 use std::io;
 use std::net::Ipv4Addr;
 use std::os::fd::OwnedFd;
 use std::sync::Arc;
 
-use rashomon_core::NodeId;
+use rashomon_core::{NodeId, SmallMap};
 use rashomon_linux::mount::mount_private;
 use rashomon_net::names::{self, Names};
 use rashomon_process::machine::Machine;
@@ -30,9 +29,9 @@ pub(super) struct Containers {
     config: Arc<Config>,
     clients: Arc<Machine>,
     /// The id of the image that the writable layer of each node belongs to. A new image needs a new layer.
-    images: BTreeMap<NodeId, String>,
+    images: SmallMap<NodeId, String>,
     /// Where the container of each node is mounted now.
-    mounted: BTreeMap<NodeId, Place>,
+    mounted: SmallMap<NodeId, Place>,
     has_mounted_tests: bool,
 }
 
@@ -41,8 +40,8 @@ impl Containers {
         Containers {
             config: Arc::clone(config),
             clients: Arc::clone(clients),
-            images: BTreeMap::new(),
-            mounted: BTreeMap::new(),
+            images: SmallMap::new(),
+            mounted: SmallMap::new(),
             has_mounted_tests: false,
         }
     }

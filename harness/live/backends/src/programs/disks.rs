@@ -1,13 +1,12 @@
 //! The disks of programs: their creation, crashes and failures.
 
-use std::collections::BTreeMap;
 use std::io;
 use std::path::PathBuf;
 use std::sync::Arc;
 
 use rand::RngExt;
 use rashomon_core::{
-    Breakpoint, DiskKind, Disruption, DurationRange, FaultId, NodeId, Point, Seed, Time, WorldError,
+    Breakpoint, DiskKind, Disruption, DurationRange, FaultId, NodeId, Point, Seed, SmallMap, Time, WorldError,
 };
 use rashomon_disk::{Control, Crash};
 use rashomon_linux::namespace::own_mounts;
@@ -38,8 +37,8 @@ pub struct Disks {
     /// What `{shared}` has lost, until [`Disks::await_power_failures`] reports it.
     lost_shared_bytes: u64,
     pub(super) shared: SharedFolder,
-    own: BTreeMap<NodeId, MountedDisk>,
-    evidence: BTreeMap<NodeId, Evidence>,
+    own: SmallMap<NodeId, MountedDisk>,
+    evidence: SmallMap<NodeId, Evidence>,
     /// The fault that was injected last.
     latest_fault: FaultId,
     /// Whether a full disk has taken effect in this run.
@@ -67,8 +66,8 @@ impl Disks {
             losses: Vec::new(),
             lost_shared_bytes: 0,
             shared: SharedFolder::new(config, clients),
-            own: BTreeMap::new(),
-            evidence: BTreeMap::new(),
+            own: SmallMap::new(),
+            evidence: SmallMap::new(),
             latest_fault: FaultId(0),
             has_lacked_space: false,
             keeps_data: config.copies_data,

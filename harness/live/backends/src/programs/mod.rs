@@ -17,12 +17,11 @@ mod faults;
 #[cfg(test)]
 mod tests;
 
-use std::collections::BTreeMap;
 use std::io;
 use std::sync::Arc;
 use std::time::Duration;
 
-use rashomon_core::{Counter, Event, FaultId, NodeId, Time, TraceEvent, WorldError};
+use rashomon_core::{Counter, Event, FaultId, NodeId, SmallMap, Time, TraceEvent, WorldError};
 use rashomon_disk::{Control, Phase};
 use rashomon_linux::tree;
 use rashomon_net::Network;
@@ -55,7 +54,7 @@ use state::ProgramState;
 pub struct Programs {
     config: Arc<Config>,
     notices: Notices,
-    states: BTreeMap<NodeId, ProgramState>,
+    states: SmallMap<NodeId, ProgramState>,
     /// The disks of the nodes, and `{shared}`.
     pub disks: Disks,
     containers: Containers,

@@ -3,14 +3,13 @@
 //! It is a single file system that is mounted for each of these nodes. So the kernel has one page cache and
 //! one table of locks for all of them. The interpreter extends each power failure to all its users.
 
-use std::collections::{BTreeMap, BTreeSet};
 use std::fs::{self, File, Permissions};
 use std::io;
 use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use rashomon_core::{NodeId, Seed};
+use rashomon_core::{NodeId, Seed, SmallMap, SmallSet};
 use rashomon_disk::{Control, Crash};
 use rashomon_linux::mount::{HARMLESS, attach, bind, clone_tree, mount_private};
 use rashomon_process::machine::{Isolation, Machine};
@@ -28,11 +27,11 @@ pub(super) struct SharedFolder {
     config: Arc<Config>,
     clients: Arc<Machine>,
     /// The nodes that use the folder, before or after an upgrade. Each has a control if the disk is on FUSE.
-    users: BTreeMap<NodeId, Option<Control>>,
+    users: SmallMap<NodeId, Option<Control>>,
     /// The folder's disk with the machine that has mounted it, in a run whose nodes have disks.
     disk: Option<(Machine, MountedDisk)>,
     /// The users that have the fault `full-disk`.
-    full: BTreeSet<NodeId>,
+    full: SmallSet<NodeId>,
 }
 
 impl SharedFolder {
@@ -40,9 +39,9 @@ impl SharedFolder {
         SharedFolder {
             config: Arc::clone(config),
             clients: Arc::clone(clients),
-            users: BTreeMap::new(),
+            users: SmallMap::new(),
             disk: None,
-            full: BTreeSet::new(),
+            full: SmallSet::new(),
         }
     }
 

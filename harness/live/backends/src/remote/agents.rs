@@ -1,13 +1,12 @@
 //! Starts the agents of nodes ahead of their faults, and sends them orders.
 
-use std::collections::BTreeMap;
 use std::net::Ipv4Addr;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
 use std::time::Instant;
 
-use rashomon_core::{Disruption, FaultKind, NodeId, WorldError};
+use rashomon_core::{Disruption, FaultKind, NodeId, SmallMap, WorldError};
 use rashomon_net::Network;
 use rashomon_process::job::{Job, JobResult};
 use rashomon_remote::agent::{Agent, LEASE, Order, Target};
@@ -48,7 +47,7 @@ pub(super) enum Site {
 pub(super) struct Agents {
     config: Arc<Config>,
     /// The nodes that can have agents.
-    nodes: BTreeMap<NodeId, NodeAgents>,
+    nodes: SmallMap<NodeId, NodeAgents>,
 }
 
 #[derive(Debug, Default)]

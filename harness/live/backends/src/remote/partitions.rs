@@ -1,9 +1,8 @@
 //! Partitions through agents: the receiver of each link drops the packets of its sender.
 
-use std::collections::BTreeMap;
 use std::net::{IpAddr, ToSocketAddrs};
 
-use rashomon_core::{Disruption, FaultId, Link, NodeId, WorldError};
+use rashomon_core::{Disruption, FaultId, Link, NodeId, SmallMap, WorldError};
 use rashomon_process::doing;
 use rashomon_process::logging::OrLog;
 use rashomon_remote::agent::Order;
@@ -13,15 +12,15 @@ use crate::node::Nodes;
 
 /// The active partitions, as far as the agents of one backend carry them out.
 #[derive(Debug, Default)]
-pub(super) struct Partitions(BTreeMap<FaultId, Partition>);
+pub(super) struct Partitions(SmallMap<FaultId, Partition>);
 
 #[derive(Debug, Default)]
 struct Partition {
     links: Vec<Link>,
     /// The addresses of the nodes that keep theirs.
-    fixed: BTreeMap<NodeId, Vec<IpAddr>>,
+    fixed: SmallMap<NodeId, Vec<IpAddr>>,
     /// The addresses that the agent of each node blocks.
-    blocked: BTreeMap<NodeId, Vec<IpAddr>>,
+    blocked: SmallMap<NodeId, Vec<IpAddr>>,
     dropped: u64,
 }
 
@@ -38,7 +37,7 @@ impl Partitions {
         if agents.nodes().is_empty() {
             return Ok(());
         }
-        let mut fixed = BTreeMap::new();
+        let mut fixed = SmallMap::new();
         for context in nodes.contexts().filter(|context| nodes[context.node].sources.is_none()) {
             let name = context.value("ip");
             let found = (name.as_str(), 0).to_socket_addrs().map_err(doing(format!("resolving {name}")))?;
@@ -123,7 +122,7 @@ mod tests {
         let ip = |host| IpAddr::from([10, 0, 0, host]);
         let partition = Partition {
             links: vec![Link { from: N2, to: N1 }, Link { from: N3, to: N1 }],
-            fixed: BTreeMap::from([(N3, vec![ip(3)])]),
+            fixed: SmallMap::from([(N3, vec![ip(3)])]),
             ..Partition::default()
         };
         for pod in [ip(2), ip(4)] {

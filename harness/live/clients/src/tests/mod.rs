@@ -1,6 +1,5 @@
 //! The outcome rules on real sockets, with servers that are scripted to misbehave.
 
-use std::collections::BTreeMap;
 use std::io::{BufRead, BufReader, Write};
 use std::net::{Ipv4Addr, SocketAddr, SocketAddrV4, TcpListener, TcpStream};
 use std::path::Path;
@@ -12,7 +11,7 @@ use random_lines::lines;
 use rashomon_adapters::{SharedState, json_lines};
 use rashomon_core::client::{Attempt, Outcome, Policy};
 use rashomon_core::rpc::RequestExample;
-use rashomon_core::{Call, NodeId, ReasonKind};
+use rashomon_core::{Call, NodeId, ReasonKind, SmallMap};
 use rashomon_net::fabric::Connector;
 use rashomon_net::presence::Presence;
 use rashomon_process::clock::Clock;
@@ -128,7 +127,7 @@ impl TestClients {
     }
 
     fn of(servers: Vec<AnyServer>, policy: Policy) -> TestClients {
-        let servers: BTreeMap<NodeId, AnyServer> = (1..).map(NodeId).zip(servers).collect();
+        let servers: SmallMap<NodeId, AnyServer> = (1..).map(NodeId).zip(servers).collect();
         let nodes: Vec<NodeId> = servers.keys().copied().collect();
         let presence = Arc::new(nodes.iter().map(|node| (*node, Presence::default())).collect());
         let runtime = Builder::new_current_thread().enable_all().build().unwrap();

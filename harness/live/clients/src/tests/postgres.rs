@@ -73,7 +73,7 @@ fn server(port: u16) -> AnyServer {
         release = "unlock"
         "#
     ));
-    let addresses = BTreeMap::from([(NodeId(1), Ipv4Addr::LOCALHOST)]);
+    let addresses = SmallMap::from([(NodeId(1), Ipv4Addr::LOCALHOST)]);
     of_program(&program.unwrap(), &addresses).unwrap()
 }
 

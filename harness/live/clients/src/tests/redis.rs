@@ -38,7 +38,7 @@ fn outcome_with(expect: &str, request: &Value, command: &str, reply: &'static st
         fail = ["WRONGTYPE"]
         "#
     ));
-    let addresses = BTreeMap::from([(NodeId(1), Ipv4Addr::LOCALHOST)]);
+    let addresses = SmallMap::from([(NodeId(1), Ipv4Addr::LOCALHOST)]);
     let server = of_program(&program.unwrap(), &addresses).unwrap();
     let mut clients = TestClients::patient(vec![server]);
     let outcome = clients.request(1, request);

@@ -3,11 +3,11 @@
 //! A class is a kind of message that a fault can wait for, such as the reply to `COMMIT` from one role to
 //! another.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use rashomon_core::{Link, MessagePoint, MessageRole, NodeId, NodePhase, Time};
+use rashomon_core::{Link, MessagePoint, MessageRole, NodeId, NodePhase, SmallMap, SmallSet, Time};
 use rustc_hash::FxHashMap;
 
 use super::http2::Frames;
@@ -53,7 +53,7 @@ pub(super) struct Exchange {
     /// How many of the next requests may be the rest of a login.
     prompted: u8,
     /// The name of each prepared statement, by the checksum of its id.
-    statements: BTreeMap<u32, Arc<str>>,
+    statements: SmallMap<u32, Arc<str>>,
     /// Whether the last message was a request or a push, so that the caller may be waiting for more data.
     pub(super) is_awaited: bool,
 }
@@ -125,10 +125,10 @@ type Key = (Arc<str>, Port, Arc<str>, MessageRole, bool);
 /// The classes of messages that a run has seen so far.
 #[derive(Debug)]
 pub(super) struct Classes {
-    roles: BTreeMap<NodeId, Arc<str>>,
+    roles: SmallMap<NodeId, Arc<str>>,
     has_client_programs: bool,
     /// The nodes that were started again, and are not ready yet.
-    pub(super) recovering: BTreeSet<NodeId>,
+    pub(super) recovering: SmallSet<NodeId>,
     /// The message names of each port. The flag marks connections from clients, whose names are listed
     /// separately so that they do not count against the limit for messages between nodes.
     names: FxHashMap<(Port, bool), Vec<Arc<str>>>,
@@ -138,13 +138,13 @@ pub(super) struct Classes {
 impl Classes {
     /// `roles` has the role of each node, and of the clients if they are programs.
     pub(super) fn new(roles: impl IntoIterator<Item = (NodeId, String)>) -> Classes {
-        let mut roles: BTreeMap<NodeId, Arc<str>> =
+        let mut roles: SmallMap<NodeId, Arc<str>> =
             roles.into_iter().map(|(node, role)| (node, role.into())).collect();
         let has_client_programs = roles.insert(NodeId::CLIENTS, NodeId::CLIENTS.to_string().into()).is_some();
         Classes {
             roles,
             has_client_programs,
-            recovering: BTreeSet::new(),
+            recovering: SmallSet::new(),
             names: FxHashMap::default(),
             counts: FxHashMap::default(),
         }

@@ -22,14 +22,14 @@ mod labels;
 #[cfg(test)]
 mod tests;
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::net::SocketAddrV4;
 use std::sync::Arc;
 use std::time::Duration;
 
 use rashomon_core::{
-    ArmedPoints, Breakpoint, CallEvent, FaultId, FaultKind, Link, MessagePoint, MessageRole, NodeId,
-    SilentConnection, Time, TraceEvent,
+    ArmedPoints, Breakpoint, CallEvent, FaultId, FaultKind, Link, MessagePoint, MessageRole, NodeId, OrderBy,
+    SilentConnection, SmallMap, SmallSet, Time, TraceEvent,
 };
 use rashomon_process::trace::Label;
 use rustc_hash::FxHashMap;
@@ -89,16 +89,16 @@ struct Queue {
 pub struct Tracker {
     connections: FxHashMap<Key, Connection>,
     /// How often the sender of each link has tried to open a connection.
-    pub(crate) attempts: BTreeMap<Link, u64>,
+    pub(crate) attempts: SmallMap<Link, u64>,
     classes: Classes,
     armed: ArmedPoints,
     /// The faults that name no class of message, and wait for the next suitable message of their nodes.
-    waiting: BTreeMap<FaultId, (FaultKind, Vec<NodeId>)>,
+    waiting: SmallMap<FaultId, (FaultKind, Vec<NodeId>)>,
     /// The active faults that have hit a connection.
-    hits: BTreeSet<FaultId>,
+    hits: SmallSet<FaultId>,
     /// The held packets of each stall. The key is `None` for packets that a breakpoint holds and no fault has
     /// claimed yet.
-    queues: BTreeMap<Option<FaultId>, Queue>,
+    queues: SmallMap<Option<FaultId>, Queue>,
     /// The node and the message that have just reached a breakpoint. The forwarding thread takes this value
     /// and notifies the world.
     pub(crate) reached: Option<(NodeId, MessagePoint)>,
@@ -115,12 +115,12 @@ impl Tracker {
     pub fn new(roles: impl IntoIterator<Item = (NodeId, String)>) -> Tracker {
         Tracker {
             connections: FxHashMap::default(),
-            attempts: BTreeMap::new(),
+            attempts: SmallMap::new(),
             classes: Classes::new(roles),
             armed: ArmedPoints::default(),
-            waiting: BTreeMap::new(),
-            hits: BTreeSet::new(),
-            queues: BTreeMap::new(),
+            waiting: SmallMap::new(),
+            hits: SmallSet::new(),
+            queues: SmallMap::new(),
             reached: None,
             outbox: Vec::new(),
             passed: None,
@@ -426,7 +426,7 @@ impl Tracker {
     pub(crate) fn silent(&self, mut is_open: impl FnMut(NodeId, [u16; 2]) -> bool) -> Vec<SilentConnection> {
         let mut silent: Vec<_> =
             self.connections.values().filter_map(|own| own.silence(&mut is_open)).collect();
-        silent.sort_by_key(|own| {
+        silent.order_by_key(|own| {
             std::cmp::Reverse((own.is_awaited, own.open_at == own.link.from, own.since, own.link, own.port))
         });
         silent

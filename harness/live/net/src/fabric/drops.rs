@@ -1,9 +1,8 @@
 //! Counts the messages that the kernel dropped because a socket's buffer was full.
 
-use std::collections::BTreeMap;
 use std::net::{Ipv4Addr, SocketAddrV4};
 
-use rashomon_core::Link;
+use rashomon_core::{Link, SmallMap};
 
 use crate::address::Addresses;
 
@@ -14,11 +13,11 @@ use crate::address::Addresses;
 #[derive(Debug, Default)]
 pub(super) struct KernelDrops {
     /// Drops at the sockets of receiving processes that have ended.
-    past: BTreeMap<Link, u64>,
+    past: SmallMap<Link, u64>,
     /// Drops at the sockets of the current receiving processes, when the counts were last read.
-    receivers: BTreeMap<Link, u64>,
+    receivers: SmallMap<Link, u64>,
     /// Drops at the sockets of the relay.
-    relays: BTreeMap<Link, u64>,
+    relays: SmallMap<Link, u64>,
 }
 
 impl KernelDrops {
@@ -42,7 +41,7 @@ impl KernelDrops {
 
     /// Messages that the relay forwarded and the kernel dropped at the receiver.
     pub(super) fn at_receiver(&self, link: Link) -> u64 {
-        let count = |drops: &BTreeMap<Link, u64>| drops.get(&link).copied().unwrap_or(0);
+        let count = |drops: &SmallMap<Link, u64>| drops.get(&link).copied().unwrap_or(0);
         count(&self.past) + count(&self.receivers)
     }
 
@@ -53,7 +52,7 @@ impl KernelDrops {
 }
 
 /// Parses `/proc/net/udp`, and returns the number of drops (the last column) for each local address.
-fn parse(text: &str) -> BTreeMap<SocketAddrV4, u64> {
+fn parse(text: &str) -> SmallMap<SocketAddrV4, u64> {
     text.lines()
         .skip(1)
         .filter_map(|line| {

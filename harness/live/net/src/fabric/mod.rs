@@ -13,7 +13,7 @@ mod drops;
 mod forward;
 mod trap;
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::io;
 use std::net::SocketAddr;
 use std::path::PathBuf;
@@ -23,7 +23,7 @@ use std::thread::JoinHandle;
 
 use mio::Waker;
 use rashomon_core::switch::{LinkCounts, LinkRule, Switch};
-use rashomon_core::{FabricKind, FaultId, Link, NodeId, Seed, SilentConnection};
+use rashomon_core::{FabricKind, FaultId, Link, NodeId, Seed, SilentConnection, SmallMap};
 use rashomon_process::clock::Clock;
 use rashomon_process::logging::OrLog;
 use rashomon_process::machine::{Isolation, Machine};
@@ -58,11 +58,11 @@ struct Shared {
     trap: Option<Mutex<FrameTrap>>,
     tracer: Tracer,
     notices: Notices,
-    presence: Arc<BTreeMap<NodeId, Presence>>,
+    presence: Arc<SmallMap<NodeId, Presence>>,
     /// Messages whose sender or receiver is not an endpoint of the run.
     strays: AtomicU64,
     /// The ports to which the sender of each link has opened connections.
-    connections: Mutex<BTreeMap<Link, BTreeSet<u16>>>,
+    connections: Mutex<SmallMap<Link, BTreeSet<u16>>>,
     /// How many packets with data the nodes have sent to the machine of the clients.
     replies: AtomicU64,
     /// How many requests the services of Maelstrom have answered.
@@ -104,7 +104,7 @@ pub struct Fabric {
     waker: Arc<Waker>,
     thread: Option<JoinHandle<io::Result<()>>>,
     /// The counters of each machine that has a network of its own.
-    counters: BTreeMap<NodeId, KernelCounters>,
+    counters: SmallMap<NodeId, KernelCounters>,
     drops: KernelDrops,
 }
 
@@ -138,9 +138,9 @@ pub struct Settings {
 #[derive(Clone, Debug, Default)]
 pub struct Traffic {
     /// For each link, how many messages were sent, delivered, dropped and so on.
-    pub links: BTreeMap<Link, LinkCounts>,
+    pub links: SmallMap<Link, LinkCounts>,
     /// The kernel's counters for each machine that has a network of its own.
-    pub machines: BTreeMap<NodeId, MachineCounters>,
+    pub machines: SmallMap<NodeId, MachineCounters>,
     /// Messages whose sender or receiver is not an endpoint of the run.
     pub strays: u64,
 }
@@ -157,9 +157,9 @@ pub(crate) fn machine(kind: FabricKind, name: String) -> io::Result<Machine> {
 /// Connects the machines of nodes and clients, and starts to forward messages.
 pub(crate) fn connect(
     kind: FabricKind,
-    machines: &BTreeMap<NodeId, Machine>,
+    machines: &SmallMap<NodeId, Machine>,
     clients: &Arc<Machine>,
-    presence: Arc<BTreeMap<NodeId, Presence>>,
+    presence: Arc<SmallMap<NodeId, Presence>>,
     settings: Settings,
 ) -> io::Result<Fabric> {
     let Settings { addresses, decisions, clock, tracer, pipes, trap, packets, tracker, notices, tcp_retries } =
@@ -196,7 +196,7 @@ pub(crate) fn connect(
                 Some(exchange) => start.forward(exchange)?,
                 None => start.forward(Relay::bind(&addresses, &nodes)?)?,
             };
-            (thread, BTreeMap::new(), Connector::direct())
+            (thread, SmallMap::new(), Connector::direct())
         }
         FabricKind::Tun => {
             let endpoints = machines.iter().map(|(node, machine)| (*node, machine));
@@ -302,7 +302,7 @@ impl Fabric {
 
     /// The connections that faults have broken without notice, and that a process still keeps open.
     pub fn silent_connections(&self) -> Vec<SilentConnection> {
-        let mut tables = BTreeMap::new();
+        let mut tables = SmallMap::new();
         let is_open = |node, ports| {
             let table = tables.entry(node).or_insert_with(|| self.counters[&node].open_connections());
             table.as_ref().is_ok_and(|open| open.contains(&ports))

@@ -5,7 +5,6 @@
 
 mod dns;
 
-use std::collections::BTreeMap;
 use std::fmt::Write as _;
 use std::fs::{self, Permissions};
 use std::io;
@@ -13,6 +12,7 @@ use std::net::{Ipv4Addr, UdpSocket};
 use std::os::unix::fs::PermissionsExt;
 use std::path::Path;
 
+use rashomon_core::SmallMap;
 use rashomon_linux::mount::mount_private;
 use rashomon_linux::namespace;
 use rashomon_process::logging::OrLog;
@@ -27,7 +27,7 @@ pub const RESOLV_CONF: &str = "nameserver 127.0.0.11\noptions ndots:0\n";
 
 /// The names of each address, its host name first. Names are in lower case.
 #[derive(Clone, Debug, Default)]
-pub struct Names(BTreeMap<Ipv4Addr, Vec<String>>);
+pub struct Names(SmallMap<Ipv4Addr, Vec<String>>);
 
 impl Names {
     /// The names of these nodes.

@@ -1,6 +1,5 @@
 //! Finds the receiver of each line: another node, a client, a service or the harness itself.
 
-use std::collections::BTreeMap;
 use std::io::{self, Read};
 use std::os::unix::net::UnixStream;
 use std::sync::mpsc::Receiver;
@@ -9,7 +8,7 @@ use std::time::Duration;
 use mio::Interest;
 use rand::RngExt;
 use rashomon_core::client::Attempt;
-use rashomon_core::{Link, NodeId, Seed, Value, inert};
+use rashomon_core::{Link, NodeId, Seed, SmallMap, Value, inert};
 use rashomon_process::control::Report;
 use rashomon_process::notice::{Notice, Notices, OutputLine, beginning};
 use rashomon_process::poller::Poller;
@@ -43,11 +42,11 @@ pub(crate) struct Exchange {
     orders: Receiver<Order>,
     bell: UnixStream,
     /// The nodes that have a process.
-    processes: BTreeMap<NodeId, Box<Process>>,
+    processes: SmallMap<NodeId, Box<Process>>,
     calls: Calls,
     services: Services,
     /// How many invalid lines each node has written.
-    invalid: BTreeMap<NodeId, u32>,
+    invalid: SmallMap<NodeId, u32>,
     /// How many messages the nodes have got.
     delivered: u64,
     chunk: Vec<u8>,
@@ -69,10 +68,10 @@ impl Exchange {
             notices,
             orders,
             bell,
-            processes: BTreeMap::new(),
+            processes: SmallMap::new(),
             calls: Calls::default(),
             services: Services::new(seed.split("services")),
-            invalid: BTreeMap::new(),
+            invalid: SmallMap::new(),
             delivered: 0,
             chunk: vec![0; CHUNK],
         }

@@ -10,13 +10,12 @@
 mod access;
 mod counters;
 
-use std::collections::BTreeMap;
 use std::fs::File;
 use std::io::{self, Read, Write};
 use std::net::Ipv4Addr;
 
 use mio::Interest;
-use rashomon_core::{Link, NodeId};
+use rashomon_core::{Link, NodeId, SmallMap};
 use rashomon_linux::{doing, namespace};
 use rashomon_process::logging::OrLog;
 use rashomon_process::machine::{Machine, Pending};
@@ -84,15 +83,15 @@ impl Uplink {
 pub(crate) struct Tun {
     devices: Vec<(NodeId, Ipv4Addr, File)>,
     /// The position of the device with this address.
-    by_address: BTreeMap<Ipv4Addr, usize>,
-    by_node: BTreeMap<NodeId, usize>,
+    by_address: SmallMap<Ipv4Addr, usize>,
+    by_node: SmallMap<NodeId, usize>,
 }
 
 impl Tun {
     /// Connects the networks of these endpoints. Also returns each network's kernel counters.
-    pub(crate) fn new(uplinks: Vec<(NodeId, Uplink)>) -> (Tun, BTreeMap<NodeId, KernelCounters>) {
-        let mut tun = Tun { devices: Vec::new(), by_address: BTreeMap::new(), by_node: BTreeMap::new() };
-        let mut counters = BTreeMap::new();
+    pub(crate) fn new(uplinks: Vec<(NodeId, Uplink)>) -> (Tun, SmallMap<NodeId, KernelCounters>) {
+        let mut tun = Tun { devices: Vec::new(), by_address: SmallMap::new(), by_node: SmallMap::new() };
+        let mut counters = SmallMap::new();
         for (node, uplink) in uplinks {
             tun.by_address.insert(uplink.address, tun.devices.len());
             tun.by_node.insert(node, tun.devices.len());

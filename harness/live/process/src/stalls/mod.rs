@@ -18,7 +18,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 use std::{io, thread};
 
-use rashomon_core::{ActiveClock, Stall, StallSource, Stalls, Time};
+use rashomon_core::{ActiveClock, SmallMap, Stall, StallSource, Stalls, Time};
 use rustix::time::{ClockId, clock_gettime};
 
 use crate::clock::{Clock, monotonic};
@@ -41,11 +41,11 @@ const SATURATED: f64 = 0.75;
 const VERY_LATE: Duration = Duration::from_secs(2);
 
 static MONITOR: Mutex<Monitor> =
-    Mutex::new(Monitor { runs: BTreeMap::new(), next_id: 0, due: None, lost: Duration::ZERO });
+    Mutex::new(Monitor { runs: SmallMap::new(), next_id: 0, due: None, lost: Duration::ZERO });
 
 /// The times in this module are readings of `CLOCK_MONOTONIC`, except in the stalls of a run.
 struct Monitor {
-    runs: BTreeMap<u64, Run>,
+    runs: SmallMap<u64, Run>,
     next_id: u64,
     /// When the next sample is late. `None` while there is no run, and so no thread.
     due: Option<Time>,

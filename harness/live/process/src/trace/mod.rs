@@ -5,7 +5,6 @@
 
 mod queue;
 
-use std::collections::BTreeSet;
 use std::path::Path;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
@@ -13,7 +12,7 @@ use std::{fs, io};
 
 use rashomon_core::switch::Fate;
 use rashomon_core::{
-    AnswerKind, AnySystem, EndCause, Link, NodeId, Time, TraceEvent, is_transport, plain_debug,
+    AnswerKind, AnySystem, EndCause, Link, NodeId, SmallSet, Time, TraceEvent, is_transport, plain_debug,
 };
 use rashomon_user_text::secrets;
 
@@ -46,7 +45,7 @@ struct Shared {
 struct Sorter {
     recent: Vec<Entry>,
     /// The nodes whose process has started and not ended.
-    alive: BTreeSet<NodeId>,
+    alive: SmallSet<NodeId>,
 }
 
 /// What the network knows about the content of a message.

@@ -1,6 +1,5 @@
 //! The process of an agent.
 
-use std::collections::BTreeMap;
 use std::io::{self, BufRead, BufReader, Read, Write};
 use std::iter;
 use std::os::unix::process::CommandExt;
@@ -11,7 +10,7 @@ use std::time::{Duration, Instant, SystemTime};
 
 use procfs_core::FromRead;
 use procfs_core::process::Status;
-use rashomon_core::excerpt;
+use rashomon_core::{SmallMap, excerpt};
 use rashomon_linux::nftables::Firewall;
 use rashomon_linux::{doing, tree};
 use rashomon_system_file::describe;
@@ -62,7 +61,7 @@ struct Faults {
     hold: Option<Hold>,
     /// The target that was killed, with the ids of its processes.
     killed: Option<(Target, Vec<i32>)>,
-    firewalls: BTreeMap<u32, Firewall>,
+    firewalls: SmallMap<u32, Firewall>,
 }
 
 impl Faults {

@@ -2,10 +2,10 @@
 //!
 //! Each fault is tried as a dry run, so the answer covers roles, Pod Security and admission webhooks alike.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::sync::{Mutex, PoisonError};
 
-use rashomon_core::FaultKind;
+use rashomon_core::{FaultKind, OrderBy, SmallMap, SmallSet};
 use rashomon_system_file::{Launch, MAX_NODES, PodPermissions, Pods, Program, ProgramError};
 
 use super::pod::Pod;
@@ -18,7 +18,7 @@ type Survey = (Vec<Pod>, PodPermissions);
 
 /// Completes the roles with `pods`. A process asks only once, so all runs of a search have the same nodes.
 pub fn survey_pods(program: &mut Program) -> Result<(), ProgramError> {
-    static KNOWN: Mutex<BTreeMap<(String, Option<String>), Survey>> = Mutex::new(BTreeMap::new());
+    static KNOWN: Mutex<SmallMap<(String, Option<String>), Survey>> = Mutex::new(SmallMap::new());
     let mut known = KNOWN.lock().unwrap_or_else(PoisonError::into_inner);
     let mut taken = BTreeSet::new();
     for role in &mut program.roles {
@@ -45,7 +45,7 @@ fn survey(role: &Pods) -> Result<Survey, String> {
     let mut pods = requests::list(role)?;
     // Another run may just be replacing a pod.
     pods.retain(|pod| pod.is_active() || pod.is_deleted() && pod.keeps_name());
-    pods.sort_by_key(Pod::is_deleted);
+    pods.order_by_key(Pod::is_deleted);
     for pod in &pods {
         let problem = if let Some(name) = &role.container
             && pod.container_names().all(|other| other != name)
@@ -127,7 +127,7 @@ fn try_faults(pods: &[Pod]) -> PodPermissions {
 
 /// The owners of these pods, if their rollouts replace all of the pods and no others.
 fn rollouts(pods: &[Pod]) -> Option<Vec<String>> {
-    let owners: BTreeSet<_> = pods.iter().map(Pod::owner).collect();
+    let owners: SmallSet<_> = pods.iter().map(Pod::owner).collect();
     let check = |owner: Option<(&str, &str)>| {
         let (kind, name) = owner.filter(|(kind, _)| ["StatefulSet", "Deployment"].contains(kind))?;
         let name = format!("{kind}/{name}");

@@ -7,6 +7,7 @@ use std::sync::mpsc::{Receiver, Sender, channel};
 use std::sync::{Arc, Mutex, PoisonError, Weak};
 use std::time::{Duration, Instant};
 
+use rashomon_core::OrderBy;
 use rashomon_sandbox::command::TaskProcess;
 use rashomon_system_file::Pods;
 use serde_json::Value;
@@ -134,7 +135,7 @@ impl Watcher {
 
     fn publish(&self, mut pods: Vec<Pod>) {
         // `db-10` follows `db-9`.
-        pods.sort_by_key(|pod| (pod.name().len(), pod.name().to_owned()));
+        pods.order_by_key(|pod| (pod.name().len(), pod.name().to_owned()));
         self.latest.0.lock().unwrap_or_else(PoisonError::into_inner).clone_from(&pods);
         // Sending fails only if the run has ended.
         let _ = self.sender.send(Ok(pods));

@@ -10,6 +10,7 @@ use std::path::{Path, PathBuf};
 use std::sync::atomic::AtomicBool;
 use std::time::Duration;
 
+use rashomon_core::OrderBy;
 use rashomon_core::format::{VERSION, check_version};
 use rashomon_system_file::PlainPaths;
 use rashomon_user_text::secrets;
@@ -38,7 +39,7 @@ impl Entry {
     fn renew_paths(&mut self, executable: &Path) -> io::Result<Links> {
         let links = Links::create(self.plain_paths.iter().map(|(folder, _)| folder.clone()), executable)?;
         // One path may be the beginning of another.
-        self.plain_paths.sort_by_key(|(_, old)| Reverse(old.as_os_str().len()));
+        self.plain_paths.order_by_key(|(_, old)| Reverse(old.as_os_str().len()));
         let mut command = serde_json::to_string(&self.heal)?;
         for (folder, old) in &self.plain_paths {
             command = command.replace(&*old.to_string_lossy(), &links.paths.of(folder).to_string_lossy());

@@ -1,9 +1,9 @@
 //! Describes how a program is started, for readers who do not have Rashomon.
 
-use std::collections::BTreeMap;
 use std::path::Path;
 
 use rashomon_adapters::ClientProtocol;
+use rashomon_core::SmallMap;
 use rashomon_core::TestCommand::{Load, Verify};
 use rashomon_core::shell::quoted;
 use rashomon_system_file::{FileTemplate, IgnoredFiles, NodeContext, PlainPaths, Program, example_addresses};
@@ -94,7 +94,7 @@ fn node_commands(context: NodeContext<'_>) -> Vec<(String, CommandLine)> {
 
 /// The title and text of each configuration file. A file that is the same for several nodes is listed once.
 fn rendered_files(contexts: &[NodeContext<'_>], ignored: &mut IgnoredFiles) -> Vec<(String, String)> {
-    let mut owners = BTreeMap::<_, Vec<String>>::new();
+    let mut owners = SmallMap::<_, Vec<String>>::new();
     for context in contexts {
         let is_shared = |file: &&FileTemplate| {
             // A template without a name is part of a system file.

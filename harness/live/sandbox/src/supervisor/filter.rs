@@ -7,7 +7,6 @@
 //! A trapped call waits until a thread of this process lets it continue. A signal can end that wait with
 //! `EINTR`, which a real disk never returns. So the filter traps only the calls that the plan needs.
 
-use std::collections::BTreeMap;
 use std::io;
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
@@ -18,7 +17,7 @@ use std::sync::{Arc, Mutex, PoisonError};
 use std::thread::Builder;
 use std::time::{Duration, Instant};
 
-use rashomon_core::{DurationRange, Seed};
+use rashomon_core::{DurationRange, Seed, SmallMap};
 use rashomon_linux::seccomp::{Condition, Observation, Observer, PendingCall, Rule};
 use rashomon_linux::vdso::MARK;
 use rustix::fs::FsWord;
@@ -145,7 +144,7 @@ impl Filter {
         let shared = Arc::clone(&self.0);
         Builder::new().name("filter".to_owned()).spawn(move || {
             if let Ok(observer) = receiver.recv() {
-                Delays { observer, shared, seed, waiting: BTreeMap::new(), notify }.run();
+                Delays { observer, shared, seed, waiting: SmallMap::new(), notify }.run();
             }
         })?;
         // The filter belongs to this thread, and the program inherits it.
@@ -192,7 +191,7 @@ struct Delays<N> {
     shared: Arc<Shared>,
     seed: Seed,
     /// The syncs that wait, by thread, and when each may continue.
-    waiting: BTreeMap<u32, (Instant, PendingCall)>,
+    waiting: SmallMap<u32, (Instant, PendingCall)>,
     notify: N,
 }
 
@@ -223,7 +222,7 @@ impl<N: FnMut(Event)> Delays<N> {
         }
         let now = Instant::now();
         let due = |(at, _): &(Instant, PendingCall)| *at <= now;
-        for (_, (_, call)) in self.waiting.extract_if(.., |_, waiting| due(waiting)) {
+        for (_, (_, call)) in self.waiting.take_if(|_, waiting| due(waiting)) {
             self.shared.proceed(&self.observer, call)?;
         }
         Ok(true)

@@ -1,22 +1,20 @@
 //! Checks the assertions that a program reports through an SDK. This happens after the nodes have ended, so
 //! that their last output counts too.
 
-use std::collections::BTreeMap;
-
-use rashomon_core::{Anomaly, Assertion, AssertionStatus, Class, Map, NodeId};
+use rashomon_core::{Anomaly, Assertion, AssertionStatus, Class, Map, NodeId, OrderBy, SmallMap};
 use rashomon_live::{FalseAssertion, LogFindings, SdkFindings};
 use rashomon_results::assertions::{CHECK, listed};
 use rashomon_results::{Note, NoteKind, counted};
 use rashomon_verdict::{CheckResult, Incident, Record};
 
 /// Records the violated assertions, those that never held, and unreadable input.
-pub(super) fn check(logs: &BTreeMap<NodeId, LogFindings>, record: &mut Record) {
+pub(super) fn check(logs: &SmallMap<NodeId, LogFindings>, record: &mut Record) {
     let mut violations = Vec::new();
     for (node, LogFindings { sdk, .. }) in logs {
         violations.extend(sdk.violations.iter().map(|violation| (*node, violation)));
         report_gaps(*node, sdk, record);
     }
-    violations.sort_by_key(|(_, violation)| violation.at);
+    violations.order_by_key(|(_, violation)| violation.at);
     for (node, violation) in &violations {
         record.add_anomaly(CHECK, Class::Assertion, anomaly(*node, violation));
     }

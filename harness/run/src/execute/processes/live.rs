@@ -1,6 +1,5 @@
 //! Runs against real processes.
 
-use std::collections::BTreeSet;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::{Duration, Instant, SystemTime};
 
@@ -8,7 +7,7 @@ use rashomon_core::client::Policy;
 use rashomon_core::erased::ProbeParser;
 use rashomon_core::rpc::Body;
 use rashomon_core::{
-    AnyProbe, DataLoss, DiskKind, FaultKind, Need, NodeId, ProbeKind, RunId, Validity, WorldError,
+    AnyProbe, DataLoss, DiskKind, FaultKind, Need, NodeId, ProbeKind, RunId, SmallSet, Validity, WorldError,
 };
 use rashomon_live::links::Links;
 use rashomon_live::logging::{self, OrLog};
@@ -188,7 +187,7 @@ fn start_log(folder: &RunFolder) -> Result<tracing::dispatcher::DefaultGuard, Ru
     })
 }
 
-fn needs_own_disk(plan: &Plan, kinds: &BTreeSet<FaultKind>) -> bool {
+fn needs_own_disk(plan: &Plan, kinds: &SmallSet<FaultKind>) -> bool {
     // Without a disk of its own, a container keeps its files in memory.
     let has_images = !plan.system.declared.images.is_empty();
     let prefers_fuse = plan.disk != DiskKind::Ext4 && acts_on_syncs(plan, kinds);
@@ -201,7 +200,7 @@ fn needs_own_disk(plan: &Plan, kinds: &BTreeSet<FaultKind>) -> bool {
 }
 
 /// The role of each node and of client programs, if a fault or the trace needs the messages of a program.
-fn tracked_roles(plan: &Plan, kinds: &BTreeSet<FaultKind>, has_trace: bool) -> Option<Vec<(NodeId, String)>> {
+fn tracked_roles(plan: &Plan, kinds: &SmallSet<FaultKind>, has_trace: bool) -> Option<Vec<(NodeId, String)>> {
     let is_needed = has_trace
         || plan.nemesis.has_message_points()
         || kinds.iter().any(|kind| kind.is_connection() || kind.spec().destroys == DataLoss::Unsynced);
@@ -216,13 +215,13 @@ fn tracked_roles(plan: &Plan, kinds: &BTreeSet<FaultKind>, has_trace: bool) -> O
 }
 
 /// Whether a fault delays or fails syncs, or waits for one.
-fn acts_on_syncs(plan: &Plan, kinds: &BTreeSet<FaultKind>) -> bool {
+fn acts_on_syncs(plan: &Plan, kinds: &SmallSet<FaultKind>) -> bool {
     let steps = if let Nemesis::Script(script) = &plan.nemesis { &script.steps[..] } else { &[] };
     kinds.iter().any(|kind| kind.spec().needs == Need::Syncs)
         || steps.iter().flat_map(|step| &step.on).any(|on| on.probe == ProbeKind::SYNC.name)
 }
 
-fn traps(plan: &Plan, kinds: &BTreeSet<FaultKind>, disk: Option<DiskKind>) -> Traps {
+fn traps(plan: &Plan, kinds: &SmallSet<FaultKind>, disk: Option<DiskKind>) -> Traps {
     let counts_syncs = plan.measure.is_some_and(|measure| measure.steady.is_some());
     let is_fuse = disk.is_some_and(|disk| disk != DiskKind::Ext4);
     let needs = |need| kinds.iter().any(|kind| kind.spec().needs == need);

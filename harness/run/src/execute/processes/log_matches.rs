@@ -1,15 +1,13 @@
 //! Adds the findings in the output of real processes to the record of their run.
 
-use std::collections::BTreeMap;
-
-use rashomon_core::{Class, NodeId};
+use rashomon_core::{Class, NodeId, SmallMap};
 use rashomon_live::{LogFindings, LogMatches, is_of_detector};
 use rashomon_results::{Note, NoteKind};
 use rashomon_verdict::recovery::Outcome;
 use rashomon_verdict::{Check, Failure, Record};
 
 /// Reports the fatal lines of the logs, and points out the suspicious ones.
-pub(super) fn report(logs: BTreeMap<NodeId, LogFindings>, record: &mut Record) {
+pub(super) fn report(logs: SmallMap<NodeId, LogFindings>, record: &mut Record) {
     // Show each excerpt once, even if a crash report or another node's log has the same lines.
     let unseen = |matches: LogMatches, record: &Record| {
         let observations = if record.has_failed { &record.observations[..] } else { &[] };

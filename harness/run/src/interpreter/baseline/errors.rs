@@ -3,9 +3,7 @@
 //! The start is over after a *round* of requests with no more errors than expected. Each further round is
 //! twice as long, so that lasting errors cannot pass by luck. A round that begins late stands in any case.
 
-use std::collections::BTreeMap;
-
-use rashomon_core::{Deadline, NodeId, Reason, ReasonKind, Time};
+use rashomon_core::{Deadline, NodeId, Reason, ReasonKind, SmallMap, Time};
 use rashomon_verdict::recovery::{Attempts, Expectation, SampleResult, Tally};
 use rashomon_verdict::thresholds::{SHORT_WINDOW, WINDOW};
 use rashomon_verdict::{Incident, Record};
@@ -25,7 +23,7 @@ pub(super) struct Errors {
     discarded: Tally,
     /// Whether too many errors have lasted from the start to the last round.
     are_lasting: bool,
-    health: BTreeMap<NodeId, HealthChecks>,
+    health: SmallMap<NodeId, HealthChecks>,
 }
 
 /// The requests since the last round began.
@@ -87,7 +85,7 @@ impl Errors {
             requests: Requests::default(),
             discarded: Tally::default(),
             are_lasting: false,
-            health: BTreeMap::new(),
+            health: SmallMap::new(),
         }
     }
 

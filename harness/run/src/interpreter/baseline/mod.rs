@@ -11,11 +11,10 @@ mod writes;
 #[cfg(feature = "live")]
 mod tests;
 
-use std::collections::BTreeMap;
 use std::time::Duration;
 
 use rashomon_core::generator::Invocation;
-use rashomon_core::{ActiveClock, Fallback, Kind, NodeId, Reason, ReasonKind, Recovery, Time};
+use rashomon_core::{ActiveClock, Fallback, Kind, NodeId, Reason, ReasonKind, Recovery, SmallMap, Time};
 use rashomon_plan::Plan;
 use rashomon_verdict::recovery::{Expectation, SampleResult, Signal, SignalBaseline, has_worked};
 use rashomon_verdict::thresholds::{FIRST_STARTS, UNDECLARED_ERRORS, WINDOW};
@@ -41,7 +40,7 @@ pub(crate) struct Baseline {
     pub(super) writes: Writes,
     pub(super) selectors: Selectors,
     /// For each node, whether a final read that is sent to it may be served by another node.
-    pub(super) fallbacks: BTreeMap<NodeId, Fallback>,
+    pub(super) fallbacks: SmallMap<NodeId, Fallback>,
     /// Whether samples are taken: from the end of the warm-up until the first fault.
     is_open: bool,
     signals: SignalBaseline,
@@ -74,7 +73,7 @@ impl Baseline {
             is_file_unproven: false,
             writes: Writes::new(kind.is_black_box()),
             selectors: Selectors::default(),
-            fallbacks: BTreeMap::new(),
+            fallbacks: SmallMap::new(),
             is_open: false,
             signals: SignalBaseline::default(),
             requests: 0,

@@ -1,7 +1,6 @@
 //! All that health checks, scenarios and the shell can do with a run: invoke, inject, heal, wait, report what
 //! they find, and read its state.
 
-use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use rashomon_core::generator::Invocation;
@@ -9,7 +8,8 @@ use rashomon_core::recovery::{Judgement, Timeline};
 use rashomon_core::rpc::Body;
 use rashomon_core::{
     ActiveClock, AnyProbe, Call, Cluster, Deadline, Disruption, Event, Fallback, Fault, FaultId, Inspection,
-    NodeId, Op, Outcome, Reason, ReasonKind, Roles, Stalls, Time, Violation, World, WorldError,
+    NodeId, Op, Outcome, Reason, ReasonKind, Roles, SmallMap, SmallSet, Stalls, Time, Violation, World,
+    WorldError,
 };
 use rashomon_nemesis::{Attempt, FaultCommand, FaultScheduler, planned};
 use rashomon_plan::Plan;
@@ -553,7 +553,7 @@ impl<'a> Interpreter<'a> {
     }
 
     /// The nodes that have crashed. They stay down.
-    pub(crate) fn crashed(&self) -> &BTreeSet<NodeId> {
+    pub(crate) fn crashed(&self) -> &SmallSet<NodeId> {
         self.reporter.crashed()
     }
 
@@ -590,7 +590,7 @@ impl<'a> Interpreter<'a> {
         self.clients.pool.free()
     }
 
-    pub(crate) fn active_faults(&self) -> &BTreeMap<FaultId, Disruption> {
+    pub(crate) fn active_faults(&self) -> &SmallMap<FaultId, Disruption> {
         &self.faults.active
     }
 

@@ -78,7 +78,8 @@ impl Faults {
                 let stops_processes = disruption.kind().ends_process() || disruption.kind().pauses();
                 let hits_leader = entry.leader.is_some_and(|leader| disruption.nodes().contains(&leader));
                 if self.leads.is_some() && stops_processes && hits_leader {
-                    self.stopped_leaders.insert(id, self.leader_changes());
+                    let changes = self.leader_changes();
+                    self.stopped_leaders.insert(id, changes);
                 }
                 self.record_point(&mut entry, &disruption);
                 sink.schedule(&entry)?;

@@ -3,14 +3,14 @@
 //! A black box has several *groups* of replicas if several of its roles have had a leader before the first
 //! fault. A leader that moves to another role later is only the result of a failover.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 
-use rashomon_core::{NodeId, Roles};
+use rashomon_core::{NodeId, Roles, SmallMap};
 
 #[derive(Debug, Default)]
 pub(super) struct Leaders {
     /// The highest term that each node has led.
-    latest: BTreeMap<NodeId, u64>,
+    latest: SmallMap<NodeId, u64>,
     /// Every term that had a leader.
     terms: BTreeSet<u64>,
     /// The nodes of each role that may be a group, and whether it had a leader before the first fault.

@@ -1,8 +1,6 @@
 //! Keeps the faults of a run, and what they did.
 
-use std::collections::BTreeMap;
-
-use rashomon_core::{Disruption, FaultId, FaultKind, Skew, Time, World};
+use rashomon_core::{Disruption, FaultId, FaultKind, Skew, SmallMap, Time, World};
 use rashomon_plan::{Plan, PlannedTime};
 use rashomon_results::{Coverage, Note, NoteKind, PointCoverage, ScheduleEntry, UntestedFault};
 use rashomon_verdict::{InjectedFault, MAX_KEPT, Record};
@@ -14,7 +12,7 @@ use crate::interpreter::Completed;
 #[derive(Default)]
 pub(super) struct FaultLog {
     pub(super) injected: Vec<InjectedFault>,
-    pub(super) coverage: BTreeMap<FaultKind, Coverage>,
+    pub(super) coverage: SmallMap<FaultKind, Coverage>,
     pub(super) points: PointCoverage,
     /// The faults that could not affect all of a node's data.
     untested: Vec<UntestedFault>,
@@ -41,12 +39,12 @@ impl Faults {
     }
 
     /// What each kind of fault has done.
-    pub(crate) fn coverage(&self) -> &BTreeMap<FaultKind, Coverage> {
+    pub(crate) fn coverage(&self) -> &SmallMap<FaultKind, Coverage> {
         &self.log.coverage
     }
 
     /// Goes back to an earlier [coverage](Self::coverage), so that the faults since then do not count.
-    pub(crate) fn restore_coverage(&mut self, coverage: BTreeMap<FaultKind, Coverage>) {
+    pub(crate) fn restore_coverage(&mut self, coverage: SmallMap<FaultKind, Coverage>) {
         self.log.coverage = coverage;
     }
 

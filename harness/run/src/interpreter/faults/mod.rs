@@ -9,13 +9,12 @@ mod log;
 mod majority;
 mod membership;
 
-use std::collections::{BTreeMap, BTreeSet};
 use std::sync::mpsc::Receiver;
 use std::time::Duration;
 
 use rashomon_core::{
     AnyProbe, Cluster, Disruption, Downtime, Family, Fault, FaultId, FaultKind, Link, NodeId, Outcome, Point,
-    Roles, Target, Time, World,
+    Roles, SmallMap, SmallSet, Target, Time, World,
 };
 use rashomon_nemesis::{FaultCommand, FaultScheduler, Observation, TrialState, hit, leaves_majority};
 use rashomon_plan::{MaxDown, Plan, is_first_start};
@@ -43,7 +42,7 @@ pub(crate) struct Faults {
     pub(super) restarts: u64,
     pub(super) nodes: Vec<NodeId>,
     /// All nodes as a set, to describe partitions as groups.
-    all: BTreeSet<NodeId>,
+    all: SmallSet<NodeId>,
     /// See [`SystemInfo::leads`](rashomon_core::SystemInfo::leads).
     leads: Option<fn(&AnyProbe) -> Option<u64>>,
     /// Whether any node stands in for a leader that was not inferred. The fault of a comparison has a fixed
@@ -54,11 +53,11 @@ pub(crate) struct Faults {
     sharing: Vec<NodeId>,
     pub(super) breakpoints: Breakpoints,
     /// The active faults that began at a point.
-    at_points: BTreeMap<FaultId, Point>,
+    at_points: SmallMap<FaultId, Point>,
     leaders: Leaders,
     /// For each active fault that has stopped a reported leader, the number of leader changes before it.
-    stopped_leaders: BTreeMap<FaultId, Option<u64>>,
-    pub(super) active: BTreeMap<FaultId, Disruption>,
+    stopped_leaders: SmallMap<FaultId, Option<u64>>,
+    pub(super) active: SmallMap<FaultId, Disruption>,
     pub(super) majority: majority::Majority,
     failed_requests: FailedRequests,
     /// The highest fault id so far.
@@ -105,9 +104,9 @@ impl Faults {
             leaders: if system.kind.is_black_box() { Leaders::of_roles(&roles) } else { Leaders::default() },
             roles,
             breakpoints: Breakpoints::default(),
-            at_points: BTreeMap::new(),
-            stopped_leaders: BTreeMap::new(),
-            active: BTreeMap::new(),
+            at_points: SmallMap::new(),
+            stopped_leaders: SmallMap::new(),
+            active: SmallMap::new(),
             majority: majority::Majority::default(),
             failed_requests: FailedRequests::default(),
             last_id: None,
@@ -470,7 +469,7 @@ impl Faults {
 }
 
 /// Whether a partition or a pause puts two nodes on different sides.
-pub(super) fn separate(active: &BTreeMap<FaultId, Disruption>, from: NodeId, to: NodeId) -> bool {
+pub(super) fn separate(active: &SmallMap<FaultId, Disruption>, from: NodeId, to: NodeId) -> bool {
     active.values().any(|disruption| match disruption {
         Disruption::Links { links, rule, .. } => rule.cut && links.contains(&Link { from, to }),
         other => other.kind().pauses() && other.nodes().contains(&from) != other.nodes().contains(&to),

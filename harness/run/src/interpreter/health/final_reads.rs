@@ -7,7 +7,7 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::time::Duration;
 
 use rashomon_core::generator::Invocation;
-use rashomon_core::{Fallback, Kind, NodeId, Op, Phase, ReasonKind, Time, Value};
+use rashomon_core::{Fallback, Kind, NodeId, Op, Phase, ReasonKind, SmallMap, SmallSet, Time, Value};
 use rashomon_verdict::recovery::{Limits, SampleResult, Signal, Tally, Timeline, judge, limits};
 use rashomon_verdict::thresholds::{FINAL_READ_DIVISOR, LONGEST_WAIT_TIMEOUTS, MIN_LAG};
 use rashomon_verdict::{Failure, Incident};
@@ -107,8 +107,8 @@ pub(crate) fn read_all(
     let mut last_done = start;
     let mut rested = Time::ZERO;
     let fast_steps = MIN_FAST_STEPS + STEPS_PER_OPERATION * run.invocations() * passes as u64;
-    let mut served = BTreeMap::<NodeId, Invocation>::new();
-    let mut steps = BTreeMap::<NodeId, u64>::new();
+    let mut served = SmallMap::<NodeId, Invocation>::new();
+    let mut steps = SmallMap::<NodeId, u64>::new();
     loop {
         let now = run.now();
         let idle = run.elapsed(last_done);
@@ -200,9 +200,9 @@ pub(crate) fn read_all(
 }
 
 /// The pace of the reads at each node of a program. A control run without mixes keeps to the rate here too.
-fn throttles(run: &Interpreter<'_>, readers: &BTreeMap<usize, Reader>) -> BTreeMap<NodeId, Throttle> {
+fn throttles(run: &Interpreter<'_>, readers: &SmallMap<usize, Reader>) -> SmallMap<NodeId, Throttle> {
     let plan = run.plan();
-    let nodes: BTreeSet<NodeId> = readers.values().map(|reader| reader.home).collect();
+    let nodes: SmallSet<NodeId> = readers.values().map(|reader| reader.home).collect();
     let throttle = || {
         if run.is_control_run() && !plan.changes_mix() {
             Throttle::even(plan, nodes.len())
@@ -214,7 +214,7 @@ fn throttles(run: &Interpreter<'_>, readers: &BTreeMap<usize, Reader>) -> BTreeM
 }
 
 /// Gives the readers that have finished their late reads. Returns whether there are any.
-fn queue_late_reads(readers: &mut BTreeMap<usize, Reader>, now: Time) -> bool {
+fn queue_late_reads(readers: &mut SmallMap<usize, Reader>, now: Time) -> bool {
     let mut has_any = false;
     for reader in readers.values_mut().filter(|reader| reader.left.is_empty() && !reader.late.is_empty()) {
         reader.left = std::mem::take(&mut reader.late).into();
@@ -229,8 +229,8 @@ fn queue_late_reads(readers: &mut BTreeMap<usize, Reader>, now: Time) -> bool {
 /// too, the pace of the reads may be the cause. So may their first burst, if the program was healthy before.
 fn suspect_overload(
     run: &mut Interpreter<'_>,
-    readers: &BTreeMap<usize, Reader>,
-    served: &BTreeMap<NodeId, Invocation>,
+    readers: &SmallMap<usize, Reader>,
+    served: &SmallMap<NodeId, Invocation>,
 ) -> Step {
     let was_healthy = run.unchecked_healing().is_none() && !run.has_given_up();
     if run.policy().throttles_final_reads
@@ -252,7 +252,7 @@ fn suspect_overload(
 /// Fails unless all readers have finished.
 fn check_completion(
     run: &mut Interpreter<'_>,
-    readers: BTreeMap<usize, Reader>,
+    readers: SmallMap<usize, Reader>,
     done: usize,
     killed: &[NodeId],
 ) -> Step {
@@ -295,11 +295,11 @@ fn has_missed_deadline(run: &Interpreter<'_>, timeline: &mut Timeline) -> bool {
 /// due, or `None` if no reader waits.
 fn send_due_reads(
     run: &mut Interpreter<'_>,
-    readers: &mut BTreeMap<usize, Reader>,
-    throttles: &BTreeMap<NodeId, Throttle>,
+    readers: &mut SmallMap<usize, Reader>,
+    throttles: &SmallMap<NodeId, Throttle>,
 ) -> Step<Option<Time>> {
     let now = run.now();
-    let mut open = BTreeMap::<NodeId, usize>::new();
+    let mut open = SmallMap::<NodeId, usize>::new();
     for reader in readers.values().filter(|reader| reader.is_open) {
         *open.entry(reader.home).or_default() += 1;
     }
@@ -332,8 +332,8 @@ pub(crate) fn count_final_reads(run: &Interpreter<'_>) -> usize {
 }
 
 /// The final reads of each node that serves some.
-fn reads_by_node(run: &Interpreter<'_>, reads: Vec<Invocation>) -> BTreeMap<NodeId, Vec<Invocation>> {
-    let mut by_node = BTreeMap::<_, Vec<_>>::new();
+fn reads_by_node(run: &Interpreter<'_>, reads: Vec<Invocation>) -> SmallMap<NodeId, Vec<Invocation>> {
+    let mut by_node = SmallMap::<_, Vec<_>>::new();
     for read in reads {
         let servers = serving(run.roles(), &run.workload().request(&read).body);
         for node in servers.iter().copied().filter(|node| read.node.is_none_or(|named| named == *node)) {
@@ -349,14 +349,14 @@ fn readers(
     reads: Vec<Invocation>,
     passes: usize,
     killed: &[NodeId],
-) -> BTreeMap<usize, Reader> {
+) -> SmallMap<usize, Reader> {
     let plan = run.plan();
     let mut by_node = reads_by_node(run, reads);
     by_node.retain(|node, _| !killed.contains(node));
     let max_clients =
         if run.policy().throttles_final_reads { plan.usual_concurrency() / by_node.len().max(1) } else { 1 };
     let now = run.now();
-    let mut readers = BTreeMap::new();
+    let mut readers = SmallMap::new();
     let timeout = run.baseline().recovery_timeout;
     let limits = Limits { min_failure: timeout / FINAL_READ_DIVISOR, ..limits(timeout, Duration::ZERO) };
     let optional_passes = if by_node.len() == 1 { passes - 1 } else { 0 };

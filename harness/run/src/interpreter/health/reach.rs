@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use rashomon_core::generator::Invocation;
-use rashomon_core::{Deadline, Fallback, Kind, NodeId, Outcome, ReasonKind, TestCommand, Value};
+use rashomon_core::{Deadline, Fallback, Kind, NodeId, OrderBy, Outcome, ReasonKind, TestCommand, Value};
 use rashomon_plan::{ExternalProgram, secrets};
 use rashomon_results::{Note, NoteKind};
 
@@ -21,7 +21,7 @@ const OTHER_PROTOCOL: Duration = Duration::from_secs(10);
 /// it keeps failing.
 pub(super) fn learn_reach(run: &mut Interpreter<'_>, program: &dyn ExternalProgram) -> Step {
     let mut requests = run.workload().final_reads();
-    requests.sort_by_key(|request| program.is_guess(&request.f));
+    requests.order_by_key(|request| program.is_guess(&request.f));
     let (mut described, mut notes) = (Vec::new(), Vec::new());
     let thread = run.new_client(run.nodes()[0]);
     let mut end = None;

@@ -4,11 +4,9 @@
 //! counts as one. Until a selector has matched at least one reply, a mismatch may be a mistake in the file,
 //! and is not reported as a violation. The same holds for the reply which says that a key does not exist.
 
-use std::collections::BTreeMap;
-
 use rashomon_core::generator::Invocation;
 use rashomon_core::rpc::{MISSING, PENDING};
-use rashomon_core::{Anomaly, Outcome, ReasonKind, Value};
+use rashomon_core::{Anomaly, Outcome, ReasonKind, SmallMap, Value};
 use rashomon_verdict::Failure;
 
 use crate::interpreter::{Fallible, Interpreter, InterpreterError};
@@ -21,7 +19,7 @@ const MISSING_KEY_ADVICE: &str = "The key had no value yet, so the result must b
 
 /// What the replies to each operation have shown about the system file.
 #[derive(Default)]
-pub(crate) struct Selectors(BTreeMap<String, Replies>);
+pub(crate) struct Selectors(SmallMap<String, Replies>);
 
 #[derive(Default)]
 struct Replies {

@@ -4,11 +4,10 @@
 //! request fail. So the run waits until requests succeed. Then it learns which nodes serve clients: a node
 //! that does so now must do so at the end.
 
-use std::collections::BTreeMap;
 use std::time::Duration;
 
 use rashomon_core::generator::Invocation;
-use rashomon_core::{Fallback, Kind, NodeId, Outcome, Phase, Time, Value};
+use rashomon_core::{Fallback, Kind, NodeId, Outcome, Phase, SmallMap, Time, Value};
 use rashomon_results::{Note, NoteKind, counted};
 
 use super::evidence;
@@ -88,13 +87,13 @@ pub(crate) fn await_first_read(run: &mut Interpreter<'_>) -> Step {
 
 /// Sends a read to each node alone, to see whether it serves the read itself, refers to another node, or
 /// does neither.
-pub(crate) fn learn_fallbacks(run: &mut Interpreter<'_>) -> Step<BTreeMap<NodeId, Fallback>> {
+pub(crate) fn learn_fallbacks(run: &mut Interpreter<'_>) -> Step<SmallMap<NodeId, Fallback>> {
     let reads = run.workload().final_reads();
     let read = reads.iter().find(|read| run.baseline().writes.has_key(read.key.as_ref())).or(reads.first());
     let servers = read.map_or_default(|read| serving(run.roles(), &run.workload().request(read).body));
-    let Some(read) = read else { return Ok(BTreeMap::new()) };
+    let Some(read) = read else { return Ok(SmallMap::new()) };
     if servers.len() <= 1 {
-        return Ok(BTreeMap::new());
+        return Ok(SmallMap::new());
     }
     if run.plan().system.conventions().is_judged_at_end && run.workload().converges() {
         return Ok(servers.iter().map(|node| (*node, Fallback::Never)).collect());

@@ -12,7 +12,9 @@ mod targets;
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use rashomon_core::{AnyProbe, Cluster, Disruption, FaultId, Kind, NodeId, Op, Target, Time, Usage, World};
+use rashomon_core::{
+    AnyProbe, Cluster, Disruption, FaultId, Kind, NodeId, Op, SmallMap, Target, Time, Usage, World,
+};
 use rashomon_nemesis::{FaultCommand, hit};
 use rashomon_plan::Plan;
 use rashomon_results::measurement::{Measurement, Observations, Recovery, Request, min_outage};
@@ -124,7 +126,7 @@ pub(super) struct Meter {
     /// For each process with an open request, the index of that request in `seen.requests`.
     open: BTreeMap<u64, usize>,
     /// For each active fault, its index in `seen.faults` and the nodes that it makes unavailable.
-    active: BTreeMap<FaultId, (usize, Vec<NodeId>)>,
+    active: SmallMap<FaultId, (usize, Vec<NodeId>)>,
     pub(super) returns: Returns,
     pub(super) sides: Sides,
     /// The role of each node that the first fault has targeted.

@@ -4,11 +4,12 @@
 //! follower that only redirects clients to the leader has no such operation. So it gets extra reads, which it
 //! must serve or redirect. A node that serves no reads counts as back when it is ready.
 
-use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use rashomon_core::rpc::Body;
-use rashomon_core::{Call, ClientConnection, Fallback, NodeId, Outcome, Roles, Time, World};
+use rashomon_core::{
+    Call, ClientConnection, Fallback, NodeId, Outcome, Roles, SmallMap, SmallSet, Time, World,
+};
 
 use crate::interpreter::baseline::Baseline;
 use crate::interpreter::clients::pool::ClientPool;
@@ -20,16 +21,16 @@ const PAUSE: Duration = Duration::from_millis(10);
 #[derive(Default)]
 pub(crate) struct Returns {
     /// The nodes that are not back yet.
-    pending: BTreeSet<NodeId>,
+    pending: SmallSet<NodeId>,
     /// The nodes that executed requests before the first fault.
-    servers: BTreeSet<NodeId>,
+    servers: SmallSet<NodeId>,
     /// The number of requests that were executed before the first fault.
     executed: u64,
     /// How many of those requests were sent to another node first.
     referred: u64,
     /// The latest successful read-only request, which the extra reads repeat.
     pub(crate) read: Option<Body>,
-    readers: BTreeMap<NodeId, Reader>,
+    readers: SmallMap<NodeId, Reader>,
 }
 
 /// The client that sends the extra reads to one node.

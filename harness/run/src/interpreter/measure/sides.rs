@@ -4,10 +4,10 @@
 //! and every system with a working majority would look fully available. So a client stays on the side of the
 //! node that it asks first.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 
 use rashomon_core::figure::{Better, Figure, Figures, Statistic, Unit};
-use rashomon_core::{Disruption, FaultId, FaultKind, Link, NodeId, Time};
+use rashomon_core::{Disruption, FaultId, FaultKind, Link, NodeId, SmallMap, SmallSet, Time};
 use rashomon_plan::Plan;
 use rashomon_results::measurement::Request;
 
@@ -28,7 +28,7 @@ pub(crate) struct Sides {
     is_measured: bool,
     nodes: Vec<NodeId>,
     /// The links that each active partition cuts.
-    cuts: BTreeMap<FaultId, BTreeSet<Link>>,
+    cuts: SmallMap<FaultId, SmallSet<Link>>,
     /// When the healing of each partition began, in order.
     healings: Vec<Time>,
     /// The number of each request that was sent in a partition, and whether it went to the majority.

@@ -1,9 +1,9 @@
 //! The events of a black-box system, such as matching log lines. They can trigger faults, as the probes of a
 //! reference system do.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 
-use rashomon_core::{AnyProbe, ProbeRecord, StateView};
+use rashomon_core::{AnyProbe, ProbeRecord, SmallMap, StateView};
 use rashomon_plan::ProbeMatch;
 
 /// Maximum number of field names kept per event.
@@ -13,7 +13,7 @@ const MAX_SHOWN: usize = 80;
 
 /// The names of the events that could have triggered a fault, each with the names of its fields.
 #[derive(Default)]
-pub(crate) struct SeenEvents(BTreeMap<String, BTreeSet<String>>);
+pub(crate) struct SeenEvents(SmallMap<String, BTreeSet<String>>);
 
 impl SeenEvents {
     pub(crate) fn add(&mut self, event: &ProbeRecord) {

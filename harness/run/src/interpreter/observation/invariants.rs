@@ -1,9 +1,7 @@
 //! The invariants of a reference system. Each allowed behaviour that looks like a bug is recognised by a
 //! stricter invariant that it violates.
 
-use std::collections::BTreeMap;
-
-use rashomon_core::{AllowedBehaviour, AnyProbe, Invariant, NodeId, Time, Violation};
+use rashomon_core::{AllowedBehaviour, AnyProbe, Invariant, NodeId, SmallMap, Time, Violation};
 use rashomon_results::SeenBehaviour;
 use rashomon_sim::panics;
 use rashomon_verdict::Record;
@@ -73,7 +71,7 @@ impl Invariants {
     pub(crate) fn check_recovery(
         &mut self,
         pending: &mut Vec<usize>,
-        status: &BTreeMap<NodeId, AnyProbe>,
+        status: &SmallMap<NodeId, AnyProbe>,
     ) -> Vec<Violation> {
         self.states += status.len() as u64;
         let status = status.iter().map(|(node, probe)| (*node, probe)).collect();

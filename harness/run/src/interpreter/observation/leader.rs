@@ -3,10 +3,9 @@
 //! If one node acknowledges all writes, whichever node clients ask first, that node is the leader. Otherwise
 //! the leader is the centre of the traffic between nodes, if there clearly is one.
 
-use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use rashomon_core::{FaultId, Link, NodeId, Time};
+use rashomon_core::{FaultId, Link, NodeId, SmallMap, SmallSet, Time};
 
 /// Number of consecutive writes that a node must acknowledge to be considered the leader.
 const STREAK: u32 = 5;
@@ -39,11 +38,11 @@ pub(super) struct Inference {
     leader: Option<NodeId>,
     /// The nodes that have acknowledged writes since a leader was last the only writer, or since the last
     /// fault.
-    writers: BTreeSet<NodeId>,
+    writers: SmallSet<NodeId>,
     next_fault: Option<FaultId>,
     streak: Option<Streak>,
     /// The message count of each node, and the traffic centre, at the last sample.
-    messages: BTreeMap<NodeId, u64>,
+    messages: SmallMap<NodeId, u64>,
     centre: Option<NodeId>,
     next_look: Time,
 }
@@ -102,7 +101,7 @@ impl Inference {
             return None;
         }
         self.next_look = now + INTERVAL;
-        let mut messages = BTreeMap::<NodeId, u64>::new();
+        let mut messages = SmallMap::<NodeId, u64>::new();
         for (link, count) in delivered().into_iter().filter(|(link, _)| !link.is_of_clients()) {
             *messages.entry(link.from).or_default() += count;
             *messages.entry(link.to).or_default() += count;

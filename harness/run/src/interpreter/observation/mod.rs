@@ -9,10 +9,9 @@ pub(super) mod invariants;
 mod leader;
 mod groups;
 
-use std::collections::BTreeMap;
 use std::time::Duration;
 
-use rashomon_core::{AnyProbe, Instrumentation, Invariant, Kind, NodeId, Serves, Time, World};
+use rashomon_core::{AnyProbe, Instrumentation, Invariant, Kind, NodeId, Serves, SmallMap, Time, World};
 use rashomon_nemesis::{Observation, Reached};
 use rashomon_plan::Plan;
 use rashomon_results::{Note, NoteKind, counted};
@@ -46,7 +45,7 @@ pub(super) struct SystemView {
     /// `None` if the system reports its leader, or is known to have none.
     inference: Option<Inferences>,
     /// The thread of each node's reader, and when it last read.
-    readers: BTreeMap<NodeId, (usize, Time)>,
+    readers: SmallMap<NodeId, (usize, Time)>,
     /// When a write last ended, and when one was last acknowledged.
     last_write: Time,
     last_ack: Time,

@@ -8,8 +8,8 @@ use std::mem::discriminant;
 use std::time::Duration;
 
 use rashomon_core::{
-    ActiveClock, Anomaly, Class, Diagnostics, FaultId, FaultKind, NodeId, ProcessExit, Stalls, Time,
-    ToleranceRule, Violation, World,
+    ActiveClock, Anomaly, Class, Diagnostics, FaultId, FaultKind, NodeId, ProcessExit, SmallSet, Stalls,
+    Time, ToleranceRule, Violation, World,
 };
 use rashomon_plan::Plan;
 use rashomon_results::{Ended, Note, NoteKind};
@@ -51,7 +51,7 @@ pub(crate) struct RunSoFar<'r> {
 #[derive(Default)]
 struct Findings {
     observations: Vec<Observation>,
-    crashed: BTreeSet<NodeId>,
+    crashed: SmallSet<NodeId>,
     has_failed: bool,
     violations: Vec<(Time, BrokenInvariant)>,
     is_unsafe: bool,
@@ -143,7 +143,7 @@ impl<'a> Reporter<'a> {
     }
 
     /// The nodes that have crashed. They stay down.
-    pub(crate) fn crashed(&self) -> &BTreeSet<NodeId> {
+    pub(crate) fn crashed(&self) -> &SmallSet<NodeId> {
         &self.found.crashed
     }
 

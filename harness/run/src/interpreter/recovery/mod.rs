@@ -29,10 +29,9 @@ mod log;
 #[cfg(feature = "live")]
 mod tests;
 
-use std::collections::BTreeSet;
 use std::time::Duration;
 
-use rashomon_core::{ActiveClock, FaultId, NodeId, Time};
+use rashomon_core::{ActiveClock, FaultId, NodeId, SmallSet, Time};
 use rashomon_plan::{Plan, SystemKind};
 use rashomon_results::measurement;
 use rashomon_verdict::Incident;
@@ -91,9 +90,9 @@ pub(super) struct Recovery<'a> {
     stale: StaleReads,
     /// The workers whose latest exit since the latest fault was planned. Their restart is no outage, and has
     /// a deadline of its own.
-    recycling: BTreeSet<NodeId>,
+    recycling: SmallSet<NodeId>,
     /// The nodes whose health check has failed since a recovery check last passed.
-    unhealthy: BTreeSet<NodeId>,
+    unhealthy: SmallSet<NodeId>,
     /// The client for the requests that a check sends itself.
     thread: Option<usize>,
     pub(super) log: RecoveryLog,
@@ -170,8 +169,8 @@ impl<'a> Recovery<'a> {
             interrupted: InterruptedWrites::new(if kind.is_program() { plan.concurrency } else { 0 }),
             recent_writes: RecentWrites::default(),
             stale: StaleReads::new(plan.system.settle, Time::ZERO, clock.clone()),
-            recycling: BTreeSet::new(),
-            unhealthy: BTreeSet::new(),
+            recycling: SmallSet::new(),
+            unhealthy: SmallSet::new(),
             thread: None,
             log: RecoveryLog::default(),
             clock,

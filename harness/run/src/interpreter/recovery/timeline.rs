@@ -1,9 +1,7 @@
 //! The timeline that takes the samples, with its latest judgement and the evidence of its errors.
 
-use std::collections::BTreeMap;
-
 use rashomon_core::generator::Invocation;
-use rashomon_core::{NodeId, Op, Reason, Stalls, Time};
+use rashomon_core::{NodeId, Op, Reason, SmallMap, Stalls, Time};
 use rashomon_plan::Plan;
 use rashomon_results::measurement::Recovery;
 use rashomon_verdict::recovery::{Judgement, SampleResult, Signal, Tally, Timeline, judge, limits};
@@ -38,7 +36,7 @@ pub(super) struct OpenTimeline {
     /// system gets its `settle` time without new work.
     pub(super) is_settling: bool,
     judgement_due: Time,
-    last_errors: BTreeMap<Signal, LastError>,
+    last_errors: SmallMap<Signal, LastError>,
 }
 
 /// The latest error of a signal, as evidence for a report.
@@ -92,7 +90,7 @@ impl OpenTimeline {
             checked: Time::ZERO,
             is_settling: false,
             judgement_due: Time::ZERO,
-            last_errors: BTreeMap::new(),
+            last_errors: SmallMap::new(),
         }
     }
 

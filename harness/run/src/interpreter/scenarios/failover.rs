@@ -4,7 +4,7 @@
 //! A cluster that has left a replica behind looks healthy to its clients, and stops at the next failure.
 
 use rand::seq::SliceRandom;
-use rashomon_core::{Rng, Tolerance};
+use rashomon_core::{OrderBy, Rng, Tolerance};
 use rashomon_verdict::Incident;
 
 use super::faults::{await_repair, kill};
@@ -17,7 +17,7 @@ pub(super) fn run(run: &mut Interpreter<'_>, rng: &mut Rng) -> Step {
     for Tolerance { mut nodes, failures } in run.plan().tolerances() {
         let leader = run.leader(&nodes);
         nodes.shuffle(rng);
-        nodes.sort_by_key(|node| Some(*node) != leader);
+        nodes.order_by_key(|node| Some(*node) != leader);
         killed.extend(nodes.into_iter().take(failures));
     }
     killed.sort_unstable();

@@ -1,9 +1,8 @@
 //! Checks that a system serves its clients.
 
-use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use rashomon_core::{Kind, NodeId, Op, Time};
+use rashomon_core::{Kind, NodeId, Op, SmallMap, SmallSet, Time};
 use rashomon_verdict::recovery::{Judgement, Limits, SampleResult, Signal, Tally, Timeline, judge, limits};
 use rashomon_verdict::{DeadlineKind, Failure, Incident};
 
@@ -28,12 +27,12 @@ struct Service {
     ignored: Vec<NodeId>,
     unanswered: Option<String>,
     /// For each kind of operation: how many were refused, or `None` after a success.
-    refused: BTreeMap<String, Option<u32>>,
+    refused: SmallMap<String, Option<u32>>,
     /// For each node that must serve: how often it was asked first and another node served, or `None` once it
     /// has served a request.
-    bypassed: BTreeMap<NodeId, Option<u32>>,
+    bypassed: SmallMap<NodeId, Option<u32>>,
     /// The nodes that were asked first for a read that succeeded.
-    asked_to_read: BTreeSet<NodeId>,
+    asked_to_read: SmallSet<NodeId>,
 }
 
 impl Service {
@@ -44,9 +43,9 @@ impl Service {
             timeout,
             ignored: Vec::new(),
             unanswered: None,
-            refused: BTreeMap::new(),
+            refused: SmallMap::new(),
             bypassed,
-            asked_to_read: BTreeSet::new(),
+            asked_to_read: SmallSet::new(),
         }
     }
 

@@ -5,11 +5,11 @@
 //! module looks at requests, health checks and the backlog while one service is down, and compares them with
 //! the time before the first fault. If they get worse, the service is *observed*.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::ops::Range;
 use std::time::Duration;
 
-use rashomon_core::{ActiveClock, FaultId, NodeId, Time};
+use rashomon_core::{ActiveClock, FaultId, NodeId, SmallMap, SmallSet, Time};
 use rashomon_verdict::InjectedFault;
 use rashomon_verdict::starvation;
 use rashomon_verdict::thresholds::{BLOCKED, CHANCE, CHANCE_ERRORS, NOTICED_FACTOR};
@@ -68,11 +68,11 @@ enum Attribution {
 pub(super) struct Absence {
     attribution: Attribution,
     /// The samples before the first fault.
-    baseline: BTreeMap<Source, Samples>,
+    baseline: SmallMap<Source, Samples>,
     /// The samples taken while the latest fault was active.
-    samples: BTreeMap<Source, Samples>,
+    samples: SmallMap<Source, Samples>,
     /// The sources whose latest sample was an error.
-    failing: BTreeSet<Source>,
+    failing: SmallSet<Source>,
     noticed: BTreeSet<String>,
     clock: ActiveClock,
 }

@@ -10,7 +10,7 @@ use std::ops::Range;
 
 use rashomon_core::{
     ActiveClock, FabricKind, FaultId, FaultKind, JobsDone, Link, NodeId, ProcessExit, ReasonKind, Roles,
-    Serves, Stalls, TestCommand, Time,
+    Serves, SmallMap, SmallSet, Stalls, TestCommand, Time,
 };
 use rashomon_plan::{Plan, ProgramInfo};
 use rashomon_results::services::Observed;
@@ -32,13 +32,13 @@ pub(super) struct Services<'a> {
     /// The nodes that may never talk to another, and whose packets all pass the harness.
     maybe_silent: Vec<NodeId>,
     /// The nodes that have answered a request.
-    answering: BTreeSet<NodeId>,
+    answering: SmallSet<NodeId>,
     /// The nodes to which a request went first.
-    asked: BTreeSet<NodeId>,
+    asked: SmallSet<NodeId>,
     /// How often the sender of each link had tried to connect when the latest fault began.
-    attempts: BTreeMap<Link, u64>,
+    attempts: SmallMap<Link, u64>,
     /// The links on which a node has tried to connect to one that was down.
-    failed_calls: BTreeSet<Link>,
+    failed_calls: SmallSet<Link>,
     /// `None` if the verdict shows no outages.
     outages: Option<Outages>,
     absence: Absence,
@@ -55,10 +55,10 @@ impl<'a> Services<'a> {
             roles,
             names: if services.len() > 1 { services } else { &[] },
             maybe_silent: if counts_packets { nodes.to_vec() } else { Vec::new() },
-            answering: BTreeSet::new(),
-            asked: BTreeSet::new(),
-            attempts: BTreeMap::new(),
-            failed_calls: BTreeSet::new(),
+            answering: SmallSet::new(),
+            asked: SmallSet::new(),
+            attempts: SmallMap::new(),
+            failed_calls: SmallSet::new(),
             // The requests of the workload `recovery` may go to different services.
             outages: program.map(|_| Outages::new(plan.is_unchecked())),
             absence: Absence::new(clock),
@@ -263,8 +263,8 @@ impl<'a> Services<'a> {
     }
 
     /// The nodes that are known to have exchanged no packet with another node.
-    pub(super) fn silent_nodes(&self, delivered: &[(Link, u64)]) -> BTreeSet<NodeId> {
-        let mut silent: BTreeSet<NodeId> = self.maybe_silent.iter().copied().collect();
+    pub(super) fn silent_nodes(&self, delivered: &[(Link, u64)]) -> SmallSet<NodeId> {
+        let mut silent: SmallSet<NodeId> = self.maybe_silent.iter().copied().collect();
         for (link, _) in delivered.iter().filter(|(link, count)| *count > 0 && !link.is_of_clients()) {
             silent.remove(&link.from);
             silent.remove(&link.to);

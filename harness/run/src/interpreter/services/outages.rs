@@ -1,10 +1,9 @@
 //! Records the outages of a program that are worth a mention in the results of its trials.
 
-use std::collections::BTreeMap;
 use std::ops::Range;
 use std::time::Duration;
 
-use rashomon_core::Time;
+use rashomon_core::{SmallMap, Time};
 use rashomon_results::measurement::{Outage, OutageTracker};
 
 use crate::interpreter::Completed;
@@ -19,7 +18,7 @@ const BLOCKED: Duration = Duration::from_millis(500);
 pub(crate) struct Outages {
     /// Whether each operation has outages of its own. Otherwise the reads have, and the writes.
     is_by_operation: bool,
-    trackers: BTreeMap<(bool, String), OutageTracker>,
+    trackers: SmallMap<(bool, String), OutageTracker>,
     pub(crate) ended: Vec<Range<Time>>,
 }
 

@@ -3,10 +3,9 @@
 //! `verify` never runs during a fault, so it cannot notice the absence of a service. Instead, a command
 //! observes a service if each of its runs causes much more traffic there than the idle system has.
 
-use std::collections::BTreeMap;
 use std::time::Duration;
 
-use rashomon_core::{Link, NodeId, Roles, TestCommand};
+use rashomon_core::{Link, NodeId, Roles, SmallMap, TestCommand};
 use rashomon_verdict::thresholds::{HEARTBEAT_PACKETS, NOTICED_FACTOR};
 
 /// The traffic of the idle system is measured for as long as `verify` takes, within these bounds.
@@ -16,7 +15,7 @@ pub(crate) const MAX_IDLE_TIME: Duration = Duration::from_secs(30);
 #[derive(Debug, Default)]
 pub(crate) struct TestTraffic {
     /// The packets that each link had delivered when the current measurement began.
-    packets: BTreeMap<Link, u64>,
+    packets: SmallMap<Link, u64>,
     /// The traffic of the idle system.
     idle: Traffic,
     /// The lowest traffic on each link in any run of `load`.
@@ -42,7 +41,7 @@ impl TestTraffic {
     ) {
         // Count per pair of roles, since a balancer may send each run of a command to another node.
         let first_of_role = |node| roles.of(node).map_or(node, |role| roles.nodes(&role.name)[0]);
-        let mut traffic = Traffic { rates: BTreeMap::new(), time };
+        let mut traffic = Traffic { rates: SmallMap::new(), time };
         for (link, packets) in delivered {
             let new = packets.saturating_sub(self.packets.get(&link).copied().unwrap_or(0));
             let between_roles = Link { from: first_of_role(link.from), to: first_of_role(link.to) };
@@ -64,7 +63,7 @@ impl TestTraffic {
 #[derive(Clone, Debug, Default)]
 struct Traffic {
     /// Packets per second.
-    rates: BTreeMap<Link, f64>,
+    rates: SmallMap<Link, f64>,
     /// For how long the packets were counted.
     time: Duration,
 }

@@ -1,8 +1,6 @@
 //! Injects, heals and shows the faults of a shell.
 
-use std::collections::BTreeMap;
-
-use rashomon_core::{Disruption, Downtime, Fault, FaultId, Map, NodeId, Point, Value};
+use rashomon_core::{Disruption, Downtime, Fault, FaultId, Map, NodeId, Point, SmallMap, Value};
 use rashomon_results::terminal::{Align, Table};
 use rashomon_verdict::Incident;
 
@@ -117,7 +115,7 @@ impl Shell {
 
 pub(super) fn status(
     run: &Interpreter<'_>,
-    states: &BTreeMap<NodeId, Map<String, Value>>,
+    states: &SmallMap<NodeId, Map<String, Value>>,
     width: usize,
 ) -> String {
     let running = run.world().running();

@@ -1,8 +1,8 @@
 //! The command `messages`.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 
-use rashomon_core::{NodeNames, TraceEvent};
+use rashomon_core::{NodeNames, SmallMap, TraceEvent};
 use rashomon_results::counted;
 use rashomon_results::terminal::{Align, Table};
 
@@ -18,7 +18,7 @@ const MAX_ROWS: usize = 60;
 pub(super) fn list(unseen: &mut Unseen, filter: &[String], names: &NodeNames, width: usize) -> String {
     let nodes: Vec<_> = filter.iter().filter_map(|word| names.parse(word).ok()).collect();
     let kinds: Vec<_> = filter.iter().filter(|word| names.parse(word).is_err()).collect();
-    let mut undelivered = BTreeMap::new();
+    let mut undelivered = SmallMap::new();
     for event in &unseen.events {
         if let TraceEvent::Undelivered { link, sequence, because, .. } = event {
             undelivered.insert((link, sequence), because);
@@ -27,7 +27,7 @@ pub(super) fn list(unseen: &mut Unseen, filter: &[String], names: &NodeNames, wi
     let mut rows: Vec<(u64, Vec<String>)> = Vec::new();
     let mut other_kinds = BTreeSet::new();
     let mut listed = BTreeSet::new();
-    let mut similar = BTreeMap::new();
+    let mut similar = SmallMap::new();
     for event in &unseen.events {
         let TraceEvent::Message { at, link, sequence, fate, kind, reply, text, .. } = event else { continue };
         let has_node = nodes.is_empty() || nodes.contains(&link.from) || nodes.contains(&link.to);

@@ -8,12 +8,11 @@ mod faults;
 mod messages;
 mod requests;
 
-use std::collections::BTreeMap;
 use std::fmt::Write;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
-use rashomon_core::{FaultId, NodeId, Time};
+use rashomon_core::{FaultId, NodeId, SmallMap, Time};
 use rashomon_results::{Ended, Note, NoteKind, counted};
 use rashomon_verdict::Incident;
 
@@ -37,7 +36,7 @@ pub(crate) struct Shell {
     /// The thread of the current client.
     client: usize,
     /// When the open request of each thread began, and its line.
-    open: BTreeMap<usize, (Time, String)>,
+    open: SmallMap<usize, (Time, String)>,
     /// A node that the last fault hit.
     target: Option<NodeId>,
     /// The fault that waits for a message.
@@ -76,7 +75,7 @@ impl Shell {
             console,
             language,
             client: 0,
-            open: BTreeMap::new(),
+            open: SmallMap::new(),
             target: None,
             attempt: None,
             line: String::new(),

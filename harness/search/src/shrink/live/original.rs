@@ -4,7 +4,7 @@ use std::cmp::Reverse;
 use std::path::Path;
 use std::time::Duration;
 
-use rashomon_core::{History, Point, Target, Time, Validity};
+use rashomon_core::{History, OrderBy, Point, Target, Time, Validity};
 use rashomon_plan::replay::{recorded, waited};
 use rashomon_plan::system_files::portable;
 use rashomon_plan::{Environment, Plan, PlanError, Request, is_first_start};
@@ -127,7 +127,7 @@ impl Original {
             })
         });
         let mut faults: Vec<TimedFault> = faults.collect();
-        faults.sort_by_key(|fault| fault.at);
+        faults.order_by_key(|fault| fault.at);
 
         let since_start = |time: Time| time.since(verdict.totals.start).saturating_sub(waited(entries, time));
         let found =
@@ -138,7 +138,7 @@ impl Original {
             .filter_map(|index| Some(since_start(history.ops().get(usize::try_from(*index).ok()?)?.time)));
         let moment = times.filter(|time| *time < duration).max().unwrap_or(found).min(found);
         let mut nearest: Vec<&mut TimedFault> = faults.iter_mut().collect();
-        nearest.sort_by_key(|fault| {
+        nearest.order_by_key(|fault| {
             let distance = fault.at.saturating_sub(moment).max(moment.saturating_sub(fault.until));
             (fault.at > found, distance, Reverse(fault.at))
         });

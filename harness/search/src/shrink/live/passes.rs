@@ -7,7 +7,7 @@ use std::iter::successors;
 use std::time::Duration;
 
 use rashomon_core::generator::Mix;
-use rashomon_core::{Fault, NodePhase, Point};
+use rashomon_core::{Fault, NodePhase, OrderBy, Point};
 use rashomon_plan::{Plan, is_removal};
 
 use super::Original;
@@ -80,7 +80,7 @@ fn reproduce(search: &mut LiveShrinker<'_>, original: &Original, recovery: Durat
     let rounds =
         whole.faults.chunk_by(|one, next| one.fault.kind() == next.fault.kind() && next.is_at_message());
     let mut rounds: Vec<_> = rounds.filter(|round| (2..count).contains(&round.len())).collect();
-    rounds.sort_by_key(|round| round.iter().map(|fault| fault.rank).min());
+    rounds.order_by_key(|round| round.iter().map(|fault| fault.rank).min());
     let rounds =
         rounds.into_iter().map(|round| Candidate { faults: round.to_vec(), ..*whole }.idle_at_most(recovery));
     guesses.splice(count.min(SINGLE_GUESSES)..count.min(SINGLE_GUESSES), rounds);
@@ -121,7 +121,7 @@ fn removal_threshold(search: &mut LiveShrinker<'_>, from: &Candidate) -> Thresho
 fn fewer_faults(search: &mut LiveShrinker<'_>, from: &Candidate, idle: Duration) -> Candidate {
     let threshold = removal_threshold(search, from);
     let mut ranks: Vec<usize> = from.faults.iter().map(|fault| fault.rank).collect();
-    ranks.sort_by_key(|rank| Reverse(*rank));
+    ranks.order_by_key(|rank| Reverse(*rank));
     let with = |ranks: &[usize]| from.keeping(|rank| ranks.contains(&rank)).idle_at_most(idle);
     let search = RefCell::new(search);
     let left = minimize(ranks, &|count, ranks| {
@@ -222,7 +222,7 @@ fn simpler_targets(base: &Plan, best: &mut Candidate, attempt: Attempt<'_>) {
 fn less_time(_: &Plan, best: &mut Candidate, attempt: Attempt<'_>) {
     attempt(best, best.clone().idle_at_most(MIN_PERIOD));
     let mut periods: Vec<(usize, Period)> = best.periods().into_iter().enumerate().collect();
-    periods.sort_by_key(|(_, period)| Reverse(period.length));
+    periods.order_by_key(|(_, period)| Reverse(period.length));
     for (position, _) in periods {
         loop {
             let period = best.periods()[position];

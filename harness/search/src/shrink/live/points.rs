@@ -5,7 +5,7 @@
 
 use std::time::Duration;
 
-use rashomon_core::{Fault, FaultKind, NodePhase, Point, Target};
+use rashomon_core::{Fault, FaultKind, NodePhase, OrderBy, Point, Target};
 use rashomon_plan::{ScriptStep, is_first_start, is_removal};
 use rashomon_results::PointCoverage;
 
@@ -27,7 +27,7 @@ pub(super) fn guesses(seen: &PointCoverage) -> Vec<Point> {
         .filter_map(|(point, _)| point.file())
         .filter(|point| point.during == NodePhase::Serving)
         .collect();
-    points.sort_by_key(|point| {
+    points.order_by_key(|point| {
         let mut operations = point.after.iter().chain([&point.operation]);
         operations.position(|operation| is_removal(operation)).unwrap_or(usize::MAX)
     });

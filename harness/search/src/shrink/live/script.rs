@@ -1,9 +1,10 @@
 //! Turns recorded faults into a script that has the same effect under a different leader.
 
-use std::collections::BTreeSet;
 use std::time::Duration;
 
-use rashomon_core::{Cluster, Disruption, Fault, Link, NodeId, Reconfiguration, Roles, Seed, Shape, Target};
+use rashomon_core::{
+    Cluster, Disruption, Fault, Link, NodeId, Reconfiguration, Roles, Seed, Shape, SmallSet, Target,
+};
 use rashomon_plan::{Nemesis, Plan, PlanError, Script, ScriptStep};
 
 use super::candidate::{Candidate, TimedFault};
@@ -41,7 +42,7 @@ impl Layout {
             (Fault::Partition { .. }, Disruption::Links { links, .. }) => {
                 let reached = |from| nodes_where(&|to| !links.contains(&Link { from, to }));
                 // A node that reaches all others is in every group.
-                let groups: BTreeSet<_> =
+                let groups: SmallSet<_> =
                     self.nodes.iter().copied().map(reached).filter(|group| *group != self.nodes).collect();
                 let groups = Fault::Partition { shape: Shape::of_groups(groups) };
                 return if is_exact(&groups) {
@@ -66,7 +67,7 @@ impl Layout {
     /// step.
     fn steps(&self, faults: &[TimedFault]) -> Vec<ScriptStep> {
         let mut steps = Vec::new();
-        let mut targeted = BTreeSet::new();
+        let mut targeted = SmallSet::new();
         // The leader that the latest `leader-as` has named, and when the fault of that step ends.
         let mut named_leader = None;
         let mut named_until = Duration::ZERO;

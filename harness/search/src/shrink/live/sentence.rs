@@ -1,9 +1,8 @@
 //! Describes a script in English.
 
-use std::collections::BTreeMap;
 use std::time::Duration;
 
-use rashomon_core::{Fault, FaultKind, Point, Shape, Target};
+use rashomon_core::{Fault, FaultKind, Point, Shape, SmallMap, Target};
 use rashomon_plan::{Nemesis, Plan};
 
 /// The faults of a shrunk plan, such as `partition the leader for 6 s`.
@@ -11,7 +10,7 @@ pub fn sentence(plan: &Plan) -> String {
     let steps = if let Nemesis::Script(script) = &plan.nemesis { &script.steps[..] } else { &[] };
     let mut parts = Vec::new();
     let mut active_until = Duration::ZERO;
-    let mut starts = BTreeMap::new();
+    let mut starts = SmallMap::new();
     for step in steps {
         let Some(fault) = &step.fault else { continue };
         let trigger = step.at.or_else(|| starts.get(step.once_after.first()?).copied());

@@ -15,7 +15,7 @@ use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::Duration;
 
 use rashomon_core::switch::Switch;
-use rashomon_core::{Event, FaultKind, FaultRecord, Link, NodeId, Rng, Roles, Time};
+use rashomon_core::{Event, FaultKind, FaultRecord, Link, NodeId, Rng, Roles, SmallMap, Time};
 use rashomon_plan::Plan;
 
 use crate::oracle::Oracle;
@@ -39,7 +39,7 @@ pub(crate) struct Cluster {
     pub(crate) apis: Vec<NodeId>,
     /// The node that has the store. Without a role `db`, it is the `api`.
     pub(crate) database: NodeId,
-    pub(crate) nodes: BTreeMap<NodeId, Node>,
+    pub(crate) nodes: SmallMap<NodeId, Node>,
     pub(crate) store: Store,
     pub(crate) switch: Switch,
     pub(crate) faults: FaultRecord,

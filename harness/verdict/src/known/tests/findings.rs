@@ -1,5 +1,7 @@
 //! How anomalies are grouped into findings, and in which order they are reported.
 
+use rashomon_core::SmallSet;
+
 use super::*;
 
 #[test]
@@ -106,7 +108,7 @@ fn a_finding_of_the_control_run_counts_but_blames_no_fault_of_this_run() {
     let expected = RunFinding {
         checkers: [CONTROL_RUN.to_owned()].into(),
         blame: None,
-        repeated_by: BTreeSet::new(),
+        repeated_by: SmallSet::new(),
         sentence: "in the control run, after `kill` (back after 2.0 s), it failed".to_owned(),
         ..control_run.findings[0].clone()
     };

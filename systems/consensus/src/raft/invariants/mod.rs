@@ -6,7 +6,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use rashomon_core::{Invariant, NodeId, Time};
+use rashomon_core::{Invariant, NodeId, SmallMap, SmallSet, Time};
 use rashomon_kit::kv::{Digest, Fingerprint};
 use rashomon_kit::{Claims, all_equal, is_full, names, remember};
 
@@ -96,7 +96,7 @@ fn votes_survive() -> Invariant<Probe> {
     let mut votes: BTreeMap<(NodeId, Term), NodeId> = BTreeMap::new();
     let mut counted: Claims<(Term, NodeId)> = Claims::default();
     // For each node, the latest term that began with its vote: when that was, and the leader.
-    let mut latest: BTreeMap<NodeId, (Term, Time, NodeId)> = BTreeMap::new();
+    let mut latest: SmallMap<NodeId, (Term, Time, NodeId)> = SmallMap::new();
     Invariant::new(
         "votes-survive",
         "a vote that elects a leader was given, and its node remembers it when it restarts (5.2)",
@@ -149,13 +149,13 @@ fn votes_survive() -> Invariant<Probe> {
 /// its vote for itself, and does not change during the election.
 fn election_restriction() -> Invariant<Probe> {
     // For each term and candidate, the end of each voter's log.
-    let mut elections: BTreeMap<(Term, NodeId), BTreeMap<NodeId, Position>> = BTreeMap::new();
+    let mut elections: BTreeMap<(Term, NodeId), SmallMap<NodeId, Position>> = BTreeMap::new();
     Invariant::new(
         "election-restriction",
         "a node votes only for a candidate whose log is at least as up-to-date as its own (5.4.1)",
         move |_, node, probe| {
             let Probe::Vote { term, candidate, last } = probe else { return Ok(()) };
-            let ends = remember(&mut elections, (*term, *candidate), BTreeMap::new);
+            let ends = remember(&mut elections, (*term, *candidate), SmallMap::new);
             ends.insert(node, *last);
             let Some(own) = ends.get(candidate) else { return Ok(()) };
             ends.iter().find(|(_, end)| *end > own).map_or(Ok(()), |(voter, end)| {
@@ -168,7 +168,7 @@ fn election_restriction() -> Invariant<Probe> {
 }
 
 fn terms_never_fall() -> Invariant<Probe> {
-    let mut terms: BTreeMap<NodeId, Term> = BTreeMap::new();
+    let mut terms: SmallMap<NodeId, Term> = SmallMap::new();
     Invariant::new(
         "terms-never-fall",
         "the term of a node never falls, also when it restarts (5.1)",
@@ -215,7 +215,7 @@ fn leader_append_only() -> Invariant<Probe> {
 
 fn log_matching() -> Invariant<Probe> {
     // The digest of the log up to an entry, its configuration, and the node that reported it first.
-    let mut chains: BTreeMap<Position, (Digest, BTreeSet<NodeId>, NodeId)> = BTreeMap::new();
+    let mut chains: BTreeMap<Position, (Digest, SmallSet<NodeId>, NodeId)> = BTreeMap::new();
     Invariant::new(
         "log-matching",
         "logs that contain an entry with the same index and term are identical up to it (5.3)",
@@ -286,10 +286,10 @@ fn leader_completeness() -> Invariant<Probe> {
 /// catches a follower that acknowledges an entry before it is on disk.
 fn copies_survive() -> Invariant<Probe> {
     // The end of each log, and the copies that leaders counted.
-    let mut ends: BTreeMap<NodeId, Index> = BTreeMap::new();
+    let mut ends: SmallMap<NodeId, Index> = SmallMap::new();
     let mut counted: Claims<(Index, NodeId)> = Claims::default();
     // For each node, the last committed entry of which it has a copy, and when the leader knew that.
-    let mut latest: BTreeMap<NodeId, (Index, Time)> = BTreeMap::new();
+    let mut latest: SmallMap<NodeId, (Index, Time)> = SmallMap::new();
     Invariant::new(
         "copies-survive",
         "a node has the committed entries that the leader counted there, also when it restarts (5.3)",
@@ -331,13 +331,13 @@ fn copies_survive() -> Invariant<Probe> {
 /// Checks that each election and each commit counts a majority of the leader's configuration. For an
 /// election, the configuration comes from the probe of the new leader's first entry.
 fn majority_decides() -> Invariant<Probe> {
-    let mut configurations: BTreeMap<NodeId, BTreeSet<NodeId>> = BTreeMap::new();
-    let mut elected: BTreeMap<NodeId, BTreeSet<NodeId>> = BTreeMap::new();
+    let mut configurations: SmallMap<NodeId, SmallSet<NodeId>> = SmallMap::new();
+    let mut elected: SmallMap<NodeId, SmallSet<NodeId>> = SmallMap::new();
     Invariant::new(
         "majority-decides",
         "elections and commits need a majority of the leader's latest configuration (5.2, 5.3; dissertation 4.1)",
         move |_, node, probe| {
-            let check = |what: &str, counted: &BTreeSet<NodeId>, members: &BTreeSet<NodeId>| {
+            let check = |what: &str, counted: &SmallSet<NodeId>, members: &SmallSet<NodeId>| {
                 if 2 * counted.intersection(members).count() > members.len() {
                     return Ok(());
                 }
@@ -367,7 +367,7 @@ fn majority_decides() -> Invariant<Probe> {
 /// an entry of its own term is committed, a leader cannot know which earlier entries will stay.
 fn own_term_first() -> Invariant<Probe> {
     // The end of each node's log when it last became leader.
-    let mut inherited: BTreeMap<NodeId, Index> = BTreeMap::new();
+    let mut inherited: SmallMap<NodeId, Index> = SmallMap::new();
     Invariant::new(
         "own-term-first",
         "a leader's commits, reads and membership changes wait until a majority has an entry of its term (5.4.2, 8)",
@@ -464,7 +464,7 @@ fn state_machine_safety() -> Invariant<Probe> {
 }
 
 fn applied_in_order() -> Invariant<Probe> {
-    let mut applied: BTreeMap<NodeId, Index> = BTreeMap::new();
+    let mut applied: SmallMap<NodeId, Index> = SmallMap::new();
     Invariant::new(
         "applied-in-order",
         "a node applies committed entries in the order of the log, and its state never goes back (5.3, 7)",
@@ -496,7 +496,9 @@ fn one_server_at_a_time() -> Invariant<Probe> {
         "a configuration differs by one server from the one before it, which is committed (dissertation 4.1)",
         |_, node, probe| {
             let Probe::Configuration { members, before, before_index, commit } = probe else { return Ok(()) };
-            let changed: Vec<String> = before.symmetric_difference(members).map(NodeId::to_string).collect();
+            let changed =
+                before.union(members).filter(|node| before.contains(*node) != members.contains(*node));
+            let changed: Vec<String> = changed.map(NodeId::to_string).collect();
             if changed.len() != 1 {
                 return Err(format!(
                     "{node} changes {} servers at once: {}",

@@ -1,5 +1,6 @@
 //! Each invariant, with probes that keep it and probes that violate it.
 
+use rashomon_core::SmallSet;
 use rashomon_kit::testing::{not_recovered, violated};
 
 use super::*;
@@ -12,7 +13,7 @@ fn check(probes: &[(u16, Probe)]) -> Vec<&'static str> {
 
 fn leader(term: u64, last: u64, last_term: u64) -> Probe {
     let last = Position { term: Term(last_term), index: Index(last) };
-    Probe::Leader { term: Term(term), last, voters: BTreeSet::new() }
+    Probe::Leader { term: Term(term), last, voters: SmallSet::new() }
 }
 
 fn vote(term: u64, candidate: u16) -> Probe {
@@ -168,7 +169,7 @@ fn a_leader_that_stays_without_a_majority() {
 
 #[test]
 fn a_leader_without_a_committed_entry() {
-    let copies = BTreeSet::new();
+    let copies = SmallSet::new();
     let committed = (1, Probe::Commit { index: Index(7), term: Term(2), during: Term(4), copies });
     let with = |leader: Probe| check(&[committed.clone(), (2, leader)]);
     assert_eq!(with(leader(5, 7, 2)), [""; 0]);

@@ -7,7 +7,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use rashomon_core::{Invariant, NodeId, Time};
+use rashomon_core::{Invariant, NodeId, SmallMap, Time};
 use rashomon_kit::{Claims, remember};
 
 use super::protocol::{
@@ -207,7 +207,7 @@ fn in_sync_on_disk() -> Invariant<Probe> {
     let mut claims: Claims<(PartitionId, End, NodeId)> = Claims::default();
     // The last committed record that each replica had on disk, as the end of a log, and the leader that
     // counted it.
-    let mut expected: BTreeMap<(NodeId, PartitionId), (End, NodeId)> = BTreeMap::new();
+    let mut expected: SmallMap<(NodeId, PartitionId), (End, NodeId)> = SmallMap::new();
     Invariant::new(
         "in-sync-on-disk",
         "a replica that is in sync has every committed record on disk",
@@ -288,7 +288,7 @@ fn commits_wait() -> Invariant<Probe> {
 /// Checks that the controller accepts no proposal from an earlier version or an earlier process of the
 /// leader. The leader may already have stopped waiting for the proposed replicas: see `commits-wait`.
 fn proposals_expire() -> Invariant<Probe> {
-    let mut processes: BTreeMap<NodeId, BrokerEpoch> = BTreeMap::new();
+    let mut processes: SmallMap<NodeId, BrokerEpoch> = SmallMap::new();
     let mut versions: Vec<u64> = Vec::new();
     Invariant::new(
         "proposals-expire",
@@ -322,10 +322,10 @@ fn proposals_expire() -> Invariant<Probe> {
 /// Checks that the controller knows a broker's process before that process leads, and never forgets it.
 /// Otherwise the controller may accept a proposal of an earlier process, for which the leader does not wait.
 fn brokers_are_known() -> Invariant<Probe> {
-    let mut starts: BTreeMap<NodeId, BrokerEpoch> = BTreeMap::new();
-    let mut registered: BTreeMap<NodeId, BrokerEpoch> = BTreeMap::new();
+    let mut starts: SmallMap<NodeId, BrokerEpoch> = SmallMap::new();
+    let mut registered: SmallMap<NodeId, BrokerEpoch> = SmallMap::new();
     // When each broker last began to lead, and in which process.
-    let mut leaders: BTreeMap<NodeId, (Time, BrokerEpoch)> = BTreeMap::new();
+    let mut leaders: SmallMap<NodeId, (Time, BrokerEpoch)> = SmallMap::new();
     Invariant::new(
         "brokers-are-known",
         "the controller knows a broker's process before that leads, and never forgets it (KIP-380)",
@@ -357,8 +357,8 @@ fn brokers_are_known() -> Invariant<Probe> {
 /// Checks that broker epochs and the versions of partitions only increase. Nodes recognise late messages by
 /// these numbers.
 fn versions_rise() -> Invariant<Probe> {
-    let mut starts: BTreeMap<NodeId, BrokerEpoch> = BTreeMap::new();
-    let mut versions: BTreeMap<(NodeId, PartitionId), u64> = BTreeMap::new();
+    let mut starts: SmallMap<NodeId, BrokerEpoch> = SmallMap::new();
+    let mut versions: SmallMap<(NodeId, PartitionId), u64> = SmallMap::new();
     let mut published: Vec<PartitionState> = Vec::new();
     Invariant::new(
         "versions-rise",
@@ -416,7 +416,7 @@ fn fully_replicated() -> Invariant<Probe> {
                 Probe::Logs { logs, .. } => Some(logs.clone()),
                 _ => None,
             };
-            let brokers: BTreeMap<NodeId, Vec<(End, Offset)>> =
+            let brokers: SmallMap<NodeId, Vec<(End, Offset)>> =
                 status.iter().filter_map(|(node, probe)| Some((*node, logs(probe)?))).collect();
             let states = status.values().find_map(|probe| match probe {
                 Probe::Cluster { partitions } => Some(partitions),

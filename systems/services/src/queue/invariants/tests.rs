@@ -1,5 +1,4 @@
-use std::collections::BTreeSet;
-
+use rashomon_core::SmallSet;
 use rashomon_kit::kv::{Digest, Excerpt};
 use rashomon_kit::testing;
 
@@ -120,7 +119,7 @@ fn an_earlier_process_or_generation_goes_on() {
 #[test]
 fn a_replica_in_sync_lacks_committed_records() {
     let end = |epoch, offset| End { epoch: LeaderEpoch(epoch), offset: Offset(offset) };
-    let in_sync: BTreeSet<NodeId> = [NodeId(2), NodeId(3)].into();
+    let in_sync: SmallSet<NodeId> = [NodeId(2), NodeId(3)].into();
     let restart = |at, node, end| {
         let logs = started(vec![(end, Offset(0))], vec![], 0);
         testing::violated(all(), &[(5, 2, replicated(4, 1, 1).1), (at, node, logs)])

@@ -69,7 +69,7 @@ impl Pods {
             current.and_then(|pod| pod.running(name)) != Some(&container.id)
         };
         let own = self.own(node);
-        let ended: Vec<_> = own.containers.extract_if(.., has_ended).collect();
+        let ended = own.containers.take_if(has_ended);
         let was_deleted = std::mem::replace(&mut own.is_deleted, !current.is_some_and(Pod::is_active));
         if own.is_deleted && !was_deleted {
             self.pod_deleted(node, pod, impacts);

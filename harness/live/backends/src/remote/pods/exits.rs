@@ -1,10 +1,12 @@
 //! Reports the ends of containers as exits of a program that has a restart policy.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 use libc::{SIGINT, SIGKILL, SIGQUIT, SIGTERM};
-use rashomon_core::{Disruption, EndCause, Event, JobsDone, NodeId, ProcessExit, Time, TraceEvent, excerpt};
+use rashomon_core::{
+    Disruption, EndCause, Event, JobsDone, NodeId, ProcessExit, SmallMap, SmallSet, Time, TraceEvent, excerpt,
+};
 use rashomon_process::lifecycle::ProcessState;
 use rashomon_remote::pods::{self, Ended, Pod, PodLog};
 use rashomon_system_file::{describe, fatal_signal};
@@ -28,9 +30,9 @@ pub(super) struct Exits {
     /// The reported exits after which the interpreter has not revived the node. No wait outlasts a crash.
     pub(super) open: i64,
     /// By the uid of the pod and the name of the container.
-    recent: BTreeMap<(String, String), RecentExits>,
+    recent: SmallMap<(String, String), RecentExits>,
     /// The nodes that faults have hit, since the last time that no fault was active.
-    hit: BTreeSet<NodeId>,
+    hit: SmallSet<NodeId>,
 }
 
 impl Exits {

@@ -11,12 +11,12 @@ mod evictions;
 #[cfg(test)]
 mod tests;
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::net::Ipv4Addr;
 use std::sync::Arc;
 use std::time::Duration;
 
-use rashomon_core::{Disruption, FaultId, NodeId, Time, WorldError};
+use rashomon_core::{Disruption, FaultId, NodeId, SmallMap, Time, WorldError};
 use rashomon_net::Network;
 use rashomon_process::doing;
 use rashomon_process::lifecycle::ProcessState;
@@ -46,7 +46,7 @@ pub(crate) struct Pods {
     notices: Notices,
     /// The watch of each role, with the role's nodes.
     watches: Vec<(Watch, Vec<NodeId>)>,
-    own: BTreeMap<NodeId, PodNode>,
+    own: SmallMap<NodeId, PodNode>,
     agents: Agents,
     partitions: Partitions,
     /// What the world has yet to learn.

@@ -1,10 +1,9 @@
 //! The pod of one node.
 
-use std::collections::BTreeMap;
 use std::net::Ipv4Addr;
 use std::time::Duration;
 
-use rashomon_core::{FaultId, Time};
+use rashomon_core::{FaultId, SmallMap, Time};
 use rashomon_process::job::Job;
 use rashomon_remote::pods::{Latest, Pod, PodLog};
 
@@ -21,7 +20,7 @@ pub(super) struct PodNode {
     /// When the deletion began, until the next pod is ready.
     pub(super) deleted_at: Option<Time>,
     /// The node's containers that run, by their names. The node runs while all of them do.
-    pub(super) containers: BTreeMap<String, Container>,
+    pub(super) containers: SmallMap<String, Container>,
     pub(super) removal: Option<Removal>,
     /// The fault that has ended the node's containers, until others have started.
     pub(super) ended_by: Option<FaultId>,
@@ -52,7 +51,7 @@ impl PodNode {
             pod: None,
             is_deleted: false,
             deleted_at: None,
-            containers: BTreeMap::new(),
+            containers: SmallMap::new(),
             removal: None,
             ended_by: None,
         }

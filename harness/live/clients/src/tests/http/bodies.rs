@@ -20,7 +20,7 @@ fn exchanges(lines: &str, kind: &str, replies: Vec<Vec<u8>>) -> (Vec<Outcome>, V
          read = {{ get = '/', value = '$[?@.id==7].title' }}\n\
          write = {{ put = '/', expect = {{ '/ok' = 1 }} }}"
     ));
-    let addresses = BTreeMap::from([(NodeId(1), Ipv4Addr::LOCALHOST)]);
+    let addresses = SmallMap::from([(NodeId(1), Ipv4Addr::LOCALHOST)]);
     let server = of_program(&program.unwrap(), &addresses).unwrap();
     let mut clients = TestClients::patient(vec![server]);
     let mut call = |_| {

@@ -88,7 +88,7 @@ fn server_with(port: u16, fail: &[u16], pointer: &str) -> AnyServer {
         fail = {fail:?}
         "#
     ));
-    let addresses = BTreeMap::from([(NodeId(1), Ipv4Addr::LOCALHOST)]);
+    let addresses = SmallMap::from([(NodeId(1), Ipv4Addr::LOCALHOST)]);
     of_program(&program.unwrap(), &addresses).unwrap()
 }
 
@@ -193,7 +193,7 @@ fn page_clients(replies: Vec<String>) -> (TestClients, JoinHandle<Vec<String>>) 
         client.http = {{ base = "http://{{ip}}:{port}", any-status = true, home.get = "/" }}
         "#
     ));
-    let addresses = BTreeMap::from([(NodeId(1), Ipv4Addr::LOCALHOST)]);
+    let addresses = SmallMap::from([(NodeId(1), Ipv4Addr::LOCALHOST)]);
     (TestClients::patient(vec![of_program(&program.unwrap(), &addresses).unwrap()]), requests)
 }
 
@@ -371,7 +371,7 @@ fn scripted(lines: &str, replies: &[String]) -> (TestClients, JoinHandle<Vec<Str
          read = {{ get = '/', value = '$[?@.done==true].title' }}\n\
          write = {{ post = '/', form = {{ title = 'a&b {{value}}', done = true }} }}"
     ));
-    let addresses = BTreeMap::from([(NodeId(1), Ipv4Addr::LOCALHOST)]);
+    let addresses = SmallMap::from([(NodeId(1), Ipv4Addr::LOCALHOST)]);
     (TestClients::patient(vec![of_program(&program.unwrap(), &addresses).unwrap()]), thread)
 }
 

@@ -15,7 +15,7 @@ fn store(replies: &[String]) -> (TestClients, SharedState) {
          cas = {{ patch = '/', headers = {{ If-Match = '{{version}}' }} }}\n\
          delete = {{ delete = '/' }}"
     ));
-    let (addresses, shared) = (BTreeMap::from([(NodeId(1), Ipv4Addr::LOCALHOST)]), SharedState::default());
+    let (addresses, shared) = (SmallMap::from([(NodeId(1), Ipv4Addr::LOCALHOST)]), SharedState::default());
     let server = of_program_with(&program.unwrap(), &addresses, &shared).unwrap();
     (TestClients::patient(vec![server]), shared)
 }

@@ -4,12 +4,11 @@
 //! win a race would stand still too. A kind's share of the turns does not grow with its frequency, so each
 //! call of a rare kind is more likely to be held. A turn ends with a *rest*, in which no hold begins.
 
-use std::collections::BTreeMap;
 use std::ops::Range;
 use std::time::Duration;
 
 use rand::RngExt;
-use rashomon_core::{Rng, Time};
+use rashomon_core::{Rng, SmallMap, Time};
 use rashomon_process::control::Preemption;
 
 const MAX_HOLD: Duration = Duration::from_millis(200);
@@ -51,13 +50,13 @@ pub(super) struct Choice {
     pub(super) rest: Range<Time>,
     /// The total time between turns, up to the latest.
     watched: Duration,
-    kinds: BTreeMap<&'static str, Kind>,
+    kinds: SmallMap<&'static str, Kind>,
 }
 
 impl Choice {
     pub(super) fn new(preemption: Preemption, now: Time) -> Choice {
         let rng = preemption.seed.rng();
-        Choice { preemption, rng, turn: "", rest: now..now, watched: Duration::ZERO, kinds: BTreeMap::new() }
+        Choice { preemption, rng, turn: "", rest: now..now, watched: Duration::ZERO, kinds: SmallMap::new() }
     }
 
     /// How long to hold a thread before this call, if at all.

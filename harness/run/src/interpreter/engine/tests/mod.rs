@@ -20,8 +20,8 @@ use rashomon_core::generator::Keys;
 use rashomon_core::rpc::Body;
 use rashomon_core::{
     ActiveClock, Call, Cause, Counter, Disruption, Event as WorldEvent, FaultId, Impact, Inspection,
-    Instrumentation, Kind, Link, Op, Outcome, Problem, Stall, StallSource, Stalls, TestCommand, TestFailure,
-    Usage, UserTests, Value, WorldError,
+    Instrumentation, Kind, Link, Op, Outcome, Problem, SmallMap, Stall, StallSource, Stalls, TestCommand,
+    TestFailure, Usage, UserTests, Value, WorldError,
 };
 use rashomon_plan::Request;
 use rashomon_results::ScheduleEvent::{self, Healed, Injected, Intent};
@@ -191,8 +191,8 @@ impl Instrumentation for FakeWorld {
 }
 
 impl Inspection for FakeWorld {
-    fn status(&self) -> BTreeMap<NodeId, AnyProbe> {
-        BTreeMap::new()
+    fn status(&self) -> SmallMap<NodeId, AnyProbe> {
+        SmallMap::new()
     }
 
     fn oldest_unanswered(&self) -> Option<(Time, NodeId, String)> {

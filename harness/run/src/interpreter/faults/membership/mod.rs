@@ -6,10 +6,10 @@
 //! refuse the other. A change without an answer may still take effect after the next, and so may the late
 //! copy of a request.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::time::Duration;
 
-use rashomon_core::{Call, FaultId, MembershipChange, NodeId, Outcome, Time, World};
+use rashomon_core::{Call, FaultId, MembershipChange, NodeId, Outcome, SmallMap, SmallSet, Time, World};
 
 /// The first process number for membership changes, far above those of clients.
 const FIRST_PROCESS: u64 = 1 << 48;
@@ -26,9 +26,9 @@ pub(crate) struct Membership {
     wanted: BTreeMap<FaultId, WantedSteps>,
     /// Whether each node is a member, by the system's last answer; `None` if the last request about it got no
     /// answer.
-    known: BTreeMap<NodeId, Option<bool>>,
+    known: SmallMap<NodeId, Option<bool>>,
     /// The nodes that were ever asked to leave.
-    asked_to_leave: BTreeSet<NodeId>,
+    asked_to_leave: SmallSet<NodeId>,
     /// The next change to request.
     pending: Option<MembershipChange>,
     open: Vec<Open>,
@@ -42,7 +42,7 @@ pub(crate) struct Membership {
 /// The sequence of target memberships of one fault.
 #[derive(Debug)]
 struct WantedSteps {
-    steps: Vec<BTreeSet<NodeId>>,
+    steps: Vec<SmallSet<NodeId>>,
     /// The index of the current step.
     at: usize,
     /// The number of changes that the system acknowledged for this fault.
@@ -63,7 +63,7 @@ impl Membership {
             known: nodes.iter().map(|node| (*node, Some(true))).collect(),
             nodes,
             wanted: BTreeMap::new(),
-            asked_to_leave: BTreeSet::new(),
+            asked_to_leave: SmallSet::new(),
             pending: None,
             open: Vec::new(),
             next_try: Time::ZERO,

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use rashomon_core::{Disruption, Link, NodeId};
+use rashomon_core::{Disruption, Link, NodeId, SmallMap};
 use rashomon_plan::schedule::{Schedule, ScheduledOp};
 use rashomon_plan::{Nemesis, Plan, RecordedFault};
 
@@ -55,13 +55,13 @@ fn subsets(nodes: u16, left: u16) -> Vec<Vec<NodeId>> {
 }
 
 /// Renumbers these nodes from 1.
-fn new_names(nodes: &[NodeId]) -> BTreeMap<NodeId, NodeId> {
+fn new_names(nodes: &[NodeId]) -> SmallMap<NodeId, NodeId> {
     let numbers = nodes.iter().copied().zip(NodeId::first(nodes.len() as u16));
     numbers.chain([(NodeId::CLIENTS, NodeId::CLIENTS)]).collect()
 }
 
 /// The faults of only the nodes that have new `names`.
-fn faults_within(faults: &[RecordedFault], names: &BTreeMap<NodeId, NodeId>) -> Vec<RecordedFault> {
+fn faults_within(faults: &[RecordedFault], names: &SmallMap<NodeId, NodeId>) -> Vec<RecordedFault> {
     let renamed = |link: &Link| Some(Link { from: *names.get(&link.from)?, to: *names.get(&link.to)? });
     let faults = faults.iter().filter_map(|fault| {
         let disruption = match &fault.disruption {

@@ -1,9 +1,8 @@
 //! Reduces the targets and durations of faults.
 
-use std::collections::BTreeSet;
 use std::time::Duration;
 
-use rashomon_core::{Disruption, Link, NodeId};
+use rashomon_core::{Disruption, Link, NodeId, SmallSet};
 use rashomon_plan::RecordedFault;
 use rashomon_plan::schedule::Schedule;
 
@@ -29,7 +28,7 @@ pub(super) fn narrower(search: &Shrinker<'_>, mut current: Schedule) -> Schedule
                     let links = links.iter().filter(|link| pairs.contains(&pair(**link))).copied().collect();
                     Disruption::Links { kind: *kind, links, rule: *rule }
                 };
-                let pairs: BTreeSet<(NodeId, NodeId)> = links.iter().copied().map(pair).collect();
+                let pairs: SmallSet<(NodeId, NodeId)> = links.iter().copied().map(pair).collect();
                 on(&fewest(search, &current, place, pairs.into_iter().collect(), &on))
             }
             Disruption::Membership { steps } => {
