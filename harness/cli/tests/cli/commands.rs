@@ -10,6 +10,7 @@ use serde_json::Value;
 use tempfile::TempDir;
 
 use crate::cases::cases;
+use crate::support::arguments::{Arguments, words};
 use crate::support::{command, interrupt, run, wait};
 
 fn folder() -> TempDir {
@@ -74,7 +75,7 @@ fn endless(folder: &TempDir) -> Child {
 #[test]
 fn a_valid_run_exits_0_and_leaves_all_its_files() {
     let folder = folder();
-    let stdout = run(&folder, "test raft --time-limit 2s --nemesis none --seed 5").exits(0).stdout;
+    let stdout = run(&folder, "test raft --time-limit 1s --rate 50 --nemesis none --seed 5").exits(0).stdout;
     assert!(stdout.starts_with("VALID"), "{stdout}");
     let latest = folder.path().join("runs/latest");
     let files = [
@@ -356,9 +357,7 @@ fn a_seeded_bug_is_found_in_simulation_and_its_seed_replays() {
     let report: Value =
         run(&folder, "sim raft --seeds 500 --bug leader-counts-twice --no-shrink --json").exits(1).json();
     let invalid = report["cases"].as_array().unwrap().iter().find(|case| case["valid"] == "invalid").unwrap();
-    let again = invalid["command"].as_str().unwrap().to_owned();
-    let words: Vec<&str> = again.split_whitespace().skip(1).chain(["--no-shrink"]).collect();
-    run(&folder, &words.join(" ")).exits(1);
+    run(&folder, Arguments::of_stored(invalid["command"].as_str().unwrap()).words("--no-shrink")).exits(1);
     assert!(folder.path().join("runs/latest/report.html").exists());
     run(&folder, &format!("sim raft --seeds {}", cases(2))).exits(0);
 }
@@ -381,13 +380,13 @@ fn a_failing_seed_is_shrunk_and_its_schedule_repeats_the_run() {
     let schedule = latest.join("shrunk.json");
     let history = std::fs::read(latest.join("history.jsonl")).unwrap();
     for _ in 0..2 {
-        run(&folder, &format!("sim raft --plan {}", schedule.display())).exits(1);
+        run(&folder, words("sim raft --plan").path(&schedule)).exits(1);
         let latest = folder.path().join("runs/latest");
         assert_eq!(std::fs::read(latest.join("history.jsonl")).unwrap(), history);
         assert_eq!(std::fs::read(latest.join("shrunk.json")).unwrap(), std::fs::read(&schedule).unwrap());
     }
     // Against processes its faults are injected at their times, and a message names what cannot be repeated.
-    let live = run(&folder, &format!("test --plan {} --times 2", schedule.display()));
+    let live = run(&folder, words("test --times 2 --plan").path(&schedule));
     assert!(matches!(live.code, Some(0..=2)), "{}{}", live.stdout, live.stderr);
     assert!(live.stderr.contains("only virtual time can"), "{}", live.stderr);
     assert!(live.stdout.contains("2 cases: "), "{}", live.stdout);
@@ -436,8 +435,8 @@ fn only_a_sweep_varies_a_plan_file_and_its_commands_repeat_their_cases() {
     };
     let suite: Value = run(&folder, "sim --plan short.toml --seeds 3 --json").json();
     for case in suite["cases"].as_array().unwrap() {
-        let (_, command) = case["command"].as_str().unwrap().split_once(' ').unwrap();
-        let again: Value = run(&folder, &format!("{command} --json")).json();
+        let command = Arguments::of_stored(case["command"].as_str().unwrap());
+        let again: Value = run(&folder, command.words("--json")).json();
         assert_eq!(without_times(again["cases"][0].clone()), without_times(case.clone()));
     }
 }
@@ -525,7 +524,7 @@ fn a_run_is_replayed_with_the_faults_that_were_injected() {
     let folder = folder();
     // With this seed the last kill is well before the end: one at the very end is outrun by it the second
     // time.
-    let kills = "test raft --time-limit 3s --nemesis kill --nemesis-interval 600ms --seed 11";
+    let kills = "test raft --time-limit 3s --rate 50 --nemesis kill --nemesis-interval 600ms --seed 11";
     run(&folder, kills).exits(0);
     // The number of nodes that each kill has hit.
     let struck = |run: &Path| -> Vec<usize> {
@@ -534,9 +533,7 @@ fn a_run_is_replayed_with_the_faults_that_were_injected() {
         entries.filter_map(|entry| entry["disruption"]["nodes"].as_array().map(Vec::len)).collect()
     };
     let original = std::fs::canonicalize(folder.path().join("runs/latest")).unwrap();
-    run(&folder, &format!("test --replay {} --times 2", original.display()))
-        .exits(0)
-        .prints("2 cases: 2 valid");
+    run(&folder, words("test --times 2 --replay").path(&original)).exits(0).prints("2 cases: 2 valid");
     let replayed = folder.path().join("runs/latest");
     assert_eq!(struck(&original), struck(&replayed));
     assert!(!struck(&original).is_empty());

@@ -5,6 +5,7 @@ use std::fs::{read_to_string, write};
 
 use serde_json::Value;
 
+use crate::support::arguments::{Arguments, words};
 use crate::support::run;
 
 #[test]
@@ -22,16 +23,15 @@ fn a_column_with_a_bug_is_invalid_although_its_measurements_are_valid() {
         serde_json::from_str(&read_to_string(latest.join("comparison.json")).unwrap()).unwrap();
     let search = &comparison["searches"][0];
     assert!(latest.join(search["report"].as_str().unwrap()).is_file(), "{search}");
-    let again = search["command"].as_str().unwrap().strip_prefix("rashomon ").unwrap();
-    run(&folder, &format!("{again} --no-shrink")).exits(1);
+    run(&folder, Arguments::of_stored(search["command"].as_str().unwrap()).words("--no-shrink")).exits(1);
 }
 
 #[test]
 fn a_system_that_fails_by_design_is_expected_to() {
     let folder = tempfile::tempdir().unwrap();
     let plan = concat!(env!("CARGO_MANIFEST_DIR"), "/../../docs/experiments/paused-holder.toml");
-    let compare = format!("compare redlock --sim --nodes 9 --plan {plan} --rate 50 -t 6s --search 1s");
-    run(&folder, &compare).exits(0).prints("1/1 as expected");
+    let compare = words("compare redlock --sim --nodes 9 --rate 50 -t 6s --search 1s --plan").path(plan);
+    run(&folder, compare).exits(0).prints("1/1 as expected");
 }
 
 #[test]

@@ -1,18 +1,17 @@
 //! `rashomon check` on files as Jepsen, Elle and Maelstrom write them.
 
 use std::path::Path;
-use std::process::Command;
+
+use crate::support::run;
 
 const CASES: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/jepsen/cases");
 
 /// The check ends with this code, and prints these words. Returns all output.
 #[track_caller]
 fn check(folder: impl AsRef<Path>, arguments: &str, code: i32, words: &str) -> String {
-    let mut command = Command::new(env!("CARGO_BIN_EXE_rashomon"));
-    let output = command.arg("check").args(arguments.split(' ')).current_dir(folder).output().unwrap();
-    let text = String::from_utf8([output.stdout, output.stderr].concat()).unwrap();
-    let text = text.split_whitespace().collect::<Vec<_>>().join(" ");
-    assert!(output.status.code() == Some(code) && text.contains(words), "{arguments}: {text}");
+    let ended = run(folder, &format!("check {arguments}"));
+    let text = ended.screen().split_whitespace().collect::<Vec<_>>().join(" ");
+    assert!(ended.code == Some(code) && text.contains(words), "{arguments}: {text}");
     text
 }
 

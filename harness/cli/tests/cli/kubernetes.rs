@@ -5,6 +5,7 @@ use std::path::Path;
 
 use serde_json::{Value, json};
 
+use crate::support::arguments::{Arguments, words};
 use crate::support::{Ended, command, feed_command, run};
 
 /// Its program is installed only in the image.
@@ -17,11 +18,11 @@ client.redis = { address = "{ip}:6379", read = "GET {key}", write = "SET {key} {
 variants.gentle.defaults.nemesis = "pause"
 "#;
 
-fn print(folder: &Path, arguments: &str) -> Ended {
+fn print(folder: &Path, arguments: impl Into<Arguments>) -> Ended {
     for (name, text) in [("store.toml", SYSTEM), ("start.sh", "a script"), ("server.key", "planted-key")] {
         fs::write(folder.join(name), text).unwrap();
     }
-    let mut command = command(folder, &format!("{arguments} --kubernetes tests:1 --print-manifests"));
+    let mut command = command(folder, arguments.into().words("--kubernetes tests:1 --print-manifests"));
     feed_command(command.env("PASSWORD", "planted-password"), "").exits(0)
 }
 
@@ -33,9 +34,9 @@ fn container(ended: &Ended) -> Value {
 #[test]
 fn manifests_have_the_files_and_flags_but_no_secret() {
     let folder = tempfile::tempdir().unwrap();
-    let file = folder.path().join("store.toml");
+    let file = folder.path().join("store.toml:gentle");
     let flags = "--keep-going --shards 3 --junit junit.xml --system-version $(HOME)";
-    let ended = print(folder.path(), &format!("explore {}:gentle {flags}", file.display()))
+    let ended = print(folder.path(), words("explore").path(file).words(flags))
         .prints("a script")
         .prints("secretKeyRef")
         .logs("--from-literal=PASSWORD=\"$PASSWORD\"")
@@ -62,7 +63,7 @@ fn a_job_takes_several_systems_along_but_not_their_baseline() {
     let folder = tempfile::tempdir().unwrap();
     run(&folder, "sim echo --seeds 1 --time-limit 1s --out monday").exits(0);
     let file = folder.path().join("store.toml");
-    let ended = print(folder.path(), &format!("test echo {} --baseline monday --shards 2", file.display()));
+    let ended = print(folder.path(), words("test echo").path(file).words("--baseline monday --shards 2"));
     let container = container(&ended.prints("a script"));
     assert!(container["command"].to_string().ends_with(r#""--","test","echo","store.toml"]"#), "{container}");
     assert_eq!(container["securityContext"]["privileged"], true);

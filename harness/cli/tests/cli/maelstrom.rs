@@ -9,7 +9,7 @@ use std::process::{Command, Output};
 use serde_json::Value;
 use tempfile::TempDir;
 
-use crate::support::example;
+use crate::support::{self, example};
 
 const PARTITIONS: [&str; 4] = ["--nemesis", "partition", "--nemesis-interval", "1"];
 
@@ -231,9 +231,8 @@ fn class(programs: &[(&str, &str)]) -> TempDir {
 
 /// Runs a command in a folder. Returns the exit code and all output.
 fn in_folder(folder: &TempDir, words: &str) -> (Option<i32>, String) {
-    let mut command = Command::new(env!("CARGO_BIN_EXE_rashomon"));
-    let output = command.args(words.split(' ')).current_dir(folder).output().unwrap();
-    (output.status.code(), String::from_utf8([output.stdout, output.stderr].concat()).unwrap())
+    let ended = support::run(folder, words);
+    (ended.code, ended.screen())
 }
 
 fn latest(folder: &TempDir, file: &str) -> String {
@@ -298,10 +297,10 @@ fn each_program_of_a_class_gets_a_row() {
     let table = fs::read_to_string(folder.path().join(table)).unwrap();
     let rows: Vec<&str> = table.lines().skip(1).collect();
     let expected = [
-        ["good", "\"valid\"", "report.html"],
-        ["\"Müller\",\"Müller\"", "\"invalid\"", "report.html"],
-        ["broken", "\"unknown\"", "did not start"],
-        ["plain", "\"unknown\"", "not executable"],
+        ["good", ",valid,", "report.html"],
+        ["Müller,Müller", ",invalid,", "report.html"],
+        ["broken", ",unknown,", "did not start"],
+        ["plain", ",unknown,", "not executable"],
     ];
     assert_eq!(rows.len(), expected.len(), "{table}");
     for (row, parts) in rows.iter().zip(expected) {

@@ -6,6 +6,7 @@ use std::process::Command;
 
 use tempfile::TempDir;
 
+use crate::support::arguments::words;
 use crate::support::{Ended, command, example, feed_command, store};
 
 const PLAN: &str = r#"{"version": 1, "time-limit": "300ms", "rate": 100, "concurrency": 1, "seed": 1,
@@ -184,12 +185,12 @@ fn a_comparison_a_shell_and_a_program_for_maelstrom_show_no_secret() {
     let ended = feed_command(&mut shell, "write x 1\n").prints("password={env.RASHOMON_SET_PASSWORD}");
     assert_hidden(&[PASSWORD], &ended, folder.path());
 
-    let script = format!("echo \"$@\" >&2; exec {} correct lines", example("test-store").display());
+    let script = format!("echo \"$@\" >&2; exec '{}' correct lines", example("test-store").display());
     let node = folder.path().join("node.sh");
     fs::write(&node, script).unwrap();
     let maelstrom =
-        format!("maelstrom test -w echo --time-limit 1 --bin /bin/sh -- {} --token {TOKEN}", node.display());
-    let ended = feed_command(&mut command(&folder, &maelstrom), "");
+        words("maelstrom test -w echo --time-limit 1 --bin").path("/bin/sh").words("--").path(node);
+    let ended = feed_command(command(&folder, maelstrom).args(["--token", TOKEN]), "");
     assert_hidden(&[TOKEN], &ended, folder.path());
     assert!(stored(&folder, "nodes/n1/stderr.log").contains("--token {env.RASHOMON_"));
 }

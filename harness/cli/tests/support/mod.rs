@@ -1,5 +1,6 @@
-//! Runs the binary for tests. Arguments are separated by spaces.
+//! Runs the binary for tests.
 
+pub(crate) mod arguments;
 #[path = "../../../../xtask/src/cases/judge_again.rs"]
 mod judge_again;
 pub(crate) mod machine;
@@ -8,6 +9,8 @@ pub(crate) mod store;
 use std::io::Write;
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
+
+use arguments::Arguments;
 
 const BINARY: &str = env!("CARGO_BIN_EXE_rashomon");
 
@@ -19,7 +22,7 @@ pub(crate) fn example(name: &str) -> PathBuf {
 }
 
 /// A command that runs the binary in `folder`, with pipes as its standard input, output and error.
-pub(crate) fn command(folder: &(impl AsRef<Path> + ?Sized), arguments: &str) -> Command {
+pub(crate) fn command(folder: &(impl AsRef<Path> + ?Sized), arguments: impl Into<Arguments>) -> Command {
     command_of(Path::new(BINARY), folder.as_ref(), arguments)
 }
 
@@ -27,26 +30,25 @@ pub(crate) fn command(folder: &(impl AsRef<Path> + ?Sized), arguments: &str) -> 
 ///
 /// More tests run at a time than there are cores. So commands that only compute get a low priority, and
 /// cannot starve the tests that run in real time.
-pub(crate) fn command_of(program: &Path, folder: &Path, arguments: &str) -> Command {
-    let words: Vec<&str> = arguments.split_whitespace().collect();
-    let only_computes =
-        matches!(words[..], ["sim" | "zoo" | "check" | "generate", ..]) || words.contains(&"--sim");
+pub(crate) fn command_of(program: &Path, folder: &Path, arguments: impl Into<Arguments>) -> Command {
+    let arguments = arguments.into();
+    let only_computes = arguments.only_computes();
     let mut command = Command::new(if only_computes { Path::new("nice") } else { program });
     if only_computes {
         command.arg("-n10").arg(program);
     }
-    command.args(words).current_dir(folder).env("RUST_BACKTRACE", "0");
+    command.args(arguments).current_dir(folder).env("RUST_BACKTRACE", "0");
     command.env("RASHOMON_STRETCH", "1");
     command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped());
     command
 }
 
-pub(crate) fn run(folder: impl AsRef<Path>, arguments: &str) -> Ended {
+pub(crate) fn run(folder: impl AsRef<Path>, arguments: impl Into<Arguments>) -> Ended {
     feed(folder, arguments, "")
 }
 
 /// Runs the binary with this standard input.
-pub(crate) fn feed(folder: impl AsRef<Path>, arguments: &str, input: &str) -> Ended {
+pub(crate) fn feed(folder: impl AsRef<Path>, arguments: impl Into<Arguments>, input: &str) -> Ended {
     feed_command(&mut command(&folder, arguments), input)
 }
 
