@@ -172,7 +172,7 @@ fn long_histories_with_few_values_are_decided() {
 }
 
 proptest! {
-    #![proptest_config(ProptestConfig { cases: cases(200), ..ProptestConfig::default() })]
+    #![proptest_config(ProptestConfig { cases: cases(60), ..ProptestConfig::default() })]
 
     #[test]
     fn queues_with_random_results(choices in choices(7), repeat in prop_oneof![Just(0), Just(9)]) {

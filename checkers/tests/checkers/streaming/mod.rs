@@ -56,7 +56,8 @@ fn every_violation_is_found_as_in_the_whole_history() {
             let removes =
                 matches!(subject, HistoryKind::Queue | HistoryKind::Stack | HistoryKind::PriorityQueue);
             let open_per_mille = if removes { 0 } else { 20 };
-            let clients = HistoryConfig { operations: 300, clients: 6, open_per_mille, seed: Seed(seed) };
+            let operations = cases(60).min(300).into();
+            let clients = HistoryConfig { operations, clients: 6, open_per_mille, seed: Seed(seed) };
             let ops: Vec<Op> = subject.generate(clients, violation).collect();
             let history = History::new(ops).unwrap();
             for (format, text) in texts(&history) {

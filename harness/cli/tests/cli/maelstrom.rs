@@ -9,7 +9,7 @@ use std::process::{Command, Output};
 use serde_json::Value;
 use tempfile::TempDir;
 
-use crate::support::{self, example};
+use crate::support::{self, example, store};
 
 const PARTITIONS: [&str; 4] = ["--nemesis", "partition", "--nemesis-interval", "1"];
 
@@ -40,12 +40,6 @@ fn checks(workload: &str, flags: &[&str], program: &str, bug: &str, anomalies: &
     let (code, verdict, _) = run(workload, flags, &[program]);
     assert_eq!(code, Some(0), "{verdict:#}");
     let (code, verdict, found) = run(workload, flags, &[program, bug]);
-    // After stalls during the settle time, the checker names the anomaly, but cannot prove it.
-    let checker = &verdict["checkers"][0];
-    if checker["cause"] == "starved" {
-        let summary = checker["summary"].as_str().unwrap();
-        return assert!(anomalies.iter().any(|name| summary.contains(name)), "{summary}");
-    }
     assert_eq!(code, Some(1), "{verdict:#}");
     assert!(found.iter().any(|name| anomalies.contains(&name.as_str())), "{found:?}");
 }
@@ -102,20 +96,38 @@ fn messages_per_operation_and_stable_latencies_are_shown() {
     assert!(row["summary"].as_str().unwrap().contains("stable latency: median"), "{row}");
 }
 
+/// Tests an example under these faults, with a system file that waits only briefly for missing data.
+fn test_eventual(workload: &str, program: &str, flags: &str) -> store::Outcome {
+    let folder = class(&[("node", program)]);
+    let file = format!(
+        "name = 'node'\nworkloads = ['{workload}']\nnodes = 3\nsettle = '1s'\nrecovery-timeout = '2s'\n\
+         client.maelstrom = {{}}\nnode.command = './node'"
+    );
+    fs::write(folder.path().join("node.toml"), file).unwrap();
+    store::run(&mut support::command(&folder, &format!("test node.toml --seed 5 --rate 100 {flags}")))
+}
+
+/// The program converges after partitions, and with the bug it shows the anomaly.
+fn converges(workload: &str, program: &str, bug: &str, anomaly: &str) {
+    let flags = "--time-limit 3s --nemesis partition --nemesis-interval 1s";
+    test_eventual(workload, program, flags).ended.exits(0);
+    test_eventual(workload, &format!("{program} {bug}"), flags).ended.exits(1).prints(anomaly);
+}
+
 #[test]
 fn broadcast() {
-    checks("broadcast", &PARTITIONS, "broadcast", "once", &["lost-element"]);
+    converges("broadcast", "broadcast", "once", "lost-element");
 }
 
 #[test]
 fn g_set() {
-    checks("g-set", &PARTITIONS, "g-set", "replace", &["lost-element"]);
+    converges("g-set", "g-set", "replace", "lost-element");
 }
 
 #[test]
 fn counters() {
-    checks("g-counter", &PARTITIONS, "counter", "overwrite", &["wrong-sum"]);
-    checks("pn-counter", &PARTITIONS, "counter", "overwrite", &["wrong-sum"]);
+    converges("g-counter", "counter", "overwrite", "wrong-sum");
+    converges("pn-counter", "counter", "overwrite", "wrong-sum");
 }
 
 #[test]
@@ -139,9 +151,9 @@ fn kafka() {
 #[test]
 fn every_fault_works_on_links_and_processes() {
     let kinds = "partition,isolate,delay,jitter,loss,duplicate,reorder,corrupt,bandwidth,kill,pause,restart";
-    let flags = ["--time-limit", "8", "--nemesis", kinds, "--nemesis-interval", "0.4"];
+    let flags = format!("--time-limit 8s --nemesis {kinds} --nemesis-interval 400ms --full-length");
     // What a killed node of this program had not sent to others is lost, so its verdict does not matter here.
-    let (_, verdict, _) = run("g-set", &flags, &["g-set"]);
+    let verdict = test_eventual("g-set", "g-set", &flags).verdicts.remove(0);
     let coverage = verdict["coverage"].as_array().unwrap();
     assert_eq!(coverage.len(), 12);
     let took_effect = coverage.iter().filter(|fault| fault["took_effect"].as_u64() > Some(0)).count();

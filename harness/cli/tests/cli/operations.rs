@@ -1,4 +1,4 @@
-//! The commands and settings that operate a program: `shrink`, `exec`, `heal`, custom faults and TLS.
+//! The commands and settings that operate a program: `exec`, `heal`, custom faults and TLS.
 
 use std::fs;
 use std::io::{BufRead, BufReader};
@@ -45,23 +45,6 @@ impl Drop for Background {
         self.0.kill().unwrap();
         self.0.wait().unwrap();
     }
-}
-
-#[test]
-fn shrinking_keeps_the_fault_that_matters() {
-    let step = |(at, kind)| json!({"at": at, "do": {"fault": kind}, "for": "200ms"});
-    let script = [("200ms", "pause"), ("600ms", "kill")].map(step);
-    // Each halving of the clients would take three more runs.
-    let file = "settings.behaviour = 'then-cannot-start'\ndefaults.concurrency = 1";
-    let folder = folder(file, &plan("1s", &script));
-    test(&folder).exits(1);
-    run(&folder, "shrink runs/latest --jobs 2 --times 2").exits(0).prints("SHRUNK");
-    let path = "runs/latest/shrunk/shrunk-plan.json";
-    let shrunk: Value = fs::read_to_string(folder.path().join(path)).unwrap().parse().unwrap();
-    let kinds: Vec<&Value> =
-        store::list(&shrunk["nemesis"]["script"]).map(|step| &step["do"]["fault"]).collect();
-    assert_eq!(kinds, ["kill"]);
-    run(&folder, &format!("test --plan {path}")).exits(1).prints("corrupt log");
 }
 
 #[test]

@@ -1,8 +1,11 @@
 //! Tests of the features that need the tun network or FUSE.
 //!
 //! They have their own `main`, because `#[test]` cannot ignore a test depending on the machine. The compiler
-//! reports a test that is missing from the list as dead code.
+//! reports a test that is missing from the list as dead code. The longest ones need a `RASHOMON_EFFORT` above 1, as
+//! in `.ci/run slow`.
 
+#[path = "../../../../checkers/tests/checkers/cases.rs"]
+mod cases;
 mod crash_points;
 mod images;
 mod suite;
@@ -33,13 +36,9 @@ fn main() -> ExitCode {
     trials.extend(needing![
         [DISKS]:
         crash_points::a_script_crashes_in_each_phase_and_a_replay_repeats_the_points,
-        crash_points::a_search_counts_its_points_and_reports_no_correct_store,
-        crash_points::a_search_crashes_the_first_start_only_after_a_complete_run,
         crash_points::a_failure_after_the_first_start_is_a_violation_only_if_the_crash_caused_it,
         crash_points::a_secret_in_a_file_name_is_in_no_crash_point_and_no_copy,
         crash_points::a_point_that_never_comes_proves_nothing,
-        crash_points::a_skip_crashes_between_equal_operations_and_a_replay_keeps_it,
-        crash_points::the_verdict_names_data_that_no_power_failure_can_lose,
     ]);
     trials.extend(needing![
         [TUN]:
@@ -63,11 +62,24 @@ fn main() -> ExitCode {
         images::a_power_failure_loses_only_unsynced_writes_of_a_volume_and_of_the_layer,
         images::the_layer_has_crash_points_and_keeps_what_was_deleted_from_the_image,
         images::a_service_starts_after_its_job_and_its_secrets_stay_out_of_the_results,
-        images::a_volume_is_on_a_disk_unless_two_servers_share_it,
-        images::a_kill_after_the_grace_period_is_no_violation,
-        images::an_upgrade_keeps_a_volume_by_its_name,
         images::what_the_first_start_writes_is_durable_unless_the_role_asks_for_faults,
     ]);
+    // Searches, and tests with several long runs.
+    if cases::cases(1) > 1 {
+        trials.extend(needing![
+            [DISKS]:
+            crash_points::a_search_counts_its_points_and_reports_no_correct_store,
+            crash_points::a_search_crashes_the_first_start_only_after_a_complete_run,
+            crash_points::a_skip_crashes_between_equal_operations_and_a_replay_keeps_it,
+            crash_points::the_verdict_names_data_that_no_power_failure_can_lose,
+        ]);
+        trials.extend(needing![
+            [TUN, DISKS]:
+            images::a_volume_is_on_a_disk_unless_two_servers_share_it,
+            images::a_kill_after_the_grace_period_is_no_violation,
+            images::an_upgrade_keeps_a_volume_by_its_name,
+        ]);
+    }
     let mut arguments = Arguments::from_args();
     // These tests mostly wait, so there are more threads than cores.
     arguments.test_threads.get_or_insert(5);

@@ -1,5 +1,7 @@
 //! Simulated runs of small systems that exist only for these tests.
 
+#[path = "../../../../checkers/tests/checkers/cases.rs"]
+mod cases;
 mod evidence;
 mod gossip;
 mod mutants;

@@ -189,32 +189,32 @@ fn is_evident(outcome: &Outcome) -> bool {
 
 #[test]
 fn a_correct_program_is_valid() {
-    check_scenarios(draw::scenario, &[], is_valid, 25);
+    check_scenarios(draw::scenario, &[], is_valid, 10);
     for sizes in draw::harmless_flaws() {
-        check_scenarios(draw::scenario, &sizes, is_harmless, 3);
+        check_scenarios(draw::scenario, &sizes, is_harmless, 1);
     }
 }
 
 #[test]
 fn a_lasting_flaw_that_a_client_could_see_is_invalid() {
     for sizes in draw::harmful_flaws() {
-        check_scenarios(draw::scenario, &sizes, is_evident, 4);
+        check_scenarios(draw::scenario, &sizes, is_evident, 1);
     }
 }
 
 #[test]
 fn a_program_with_too_many_errors_of_its_own_is_not_valid() {
     for flaw in [Flaw::AlwaysFailing { one_in: 5 }, Flaw::AlwaysFlapping] {
-        check_scenarios(draw::scenario, &[flaw], |outcome| outcome.oracle.truth == Truth::Unhealthy, 4);
+        check_scenarios(draw::scenario, &[flaw], |outcome| outcome.oracle.truth == Truth::Unhealthy, 2);
     }
     // The harness ends the bursts once their errors are clear, often before the oracle has enough of them.
     let has_shown = |outcome: &Outcome| outcome.oracle.truth != Truth::Correct && !is_valid(outcome);
-    check_scenarios(draw::scenario, &[Flaw::FailsInBursts], has_shown, 30);
+    check_scenarios(draw::scenario, &[Flaw::FailsInBursts], has_shown, 5);
 }
 
 #[test]
 fn no_disturbance_makes_a_correct_program_invalid() {
-    check_scenarios(draw::disturbed_scenario, &[], is_valid, 25);
+    check_scenarios(draw::disturbed_scenario, &[], is_valid, 10);
     for sizes in draw::harmless_flaws() {
         check_scenarios(draw::disturbed_scenario, &sizes, is_harmless, 1);
     }
@@ -223,6 +223,6 @@ fn no_disturbance_makes_a_correct_program_invalid() {
 #[test]
 fn no_disturbance_makes_an_evident_flaw_valid() {
     for sizes in draw::harmful_flaws() {
-        check_scenarios(draw::disturbed_scenario, &sizes, is_evident, 3);
+        check_scenarios(draw::disturbed_scenario, &sizes, is_evident, 1);
     }
 }

@@ -10,18 +10,15 @@ use rashomon_plan::Plan;
 use rashomon_run::in_wrapped_simulation;
 use rashomon_workloads::{WorkloadInfo, all};
 
-use super::{MutantWorld, is_caught, is_listed_in, mutants, plan, run, survivors};
-
-fn variable(name: &str) -> u64 {
-    std::env::var(name).map_or(1, |text| text.parse().expect("the variable is a number"))
-}
+use super::{MutantWorld, is_caught, is_listed_in, mutants, plan, run, sample, survivors};
+use crate::cases::cases;
 
 /// Plans with these faults and a random mix, for each workload that has more options than its arrivals.
 fn mixed_plans(faults: &str) -> impl Iterator<Item = (&'static WorkloadInfo, Plan)> {
-    let first = variable("PROPTEST_RNG_SEED");
+    let first: u64 = std::env::var("PROPTEST_RNG_SEED").map_or(1, |text| text.parse().unwrap());
     let workloads = all().iter().filter(|workload| workload.options.len() > 1);
     workloads.flat_map(move |workload| {
-        (first..first + variable("RASHOMON_EFFORT")).map(move |seed| {
+        (first..first + u64::from(cases(1))).map(move |seed| {
             let mix = Mix::draw(workload.options, &mut Seed(seed).split(workload.name).rng());
             // A simulated system answers so fast that it would get millions of requests. Bursts of a high
             // rate keep all clients just as busy.
@@ -49,7 +46,7 @@ fn a_correct_system_is_valid_under_every_mix() {
 fn no_mix_hides_a_mutant() {
     let mut errors = Vec::new();
     for (workload, plan) in mixed_plans("[]") {
-        for mutant in mutants(workload, &plan) {
+        for mutant in sample(workload, mutants(workload, &plan)) {
             if survivors().any(|line| is_listed_in(line, workload.name, &mutant)) {
                 continue;
             }

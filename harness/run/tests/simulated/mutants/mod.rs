@@ -4,6 +4,8 @@
 //! that refuses a request may be unknown instead, if its verdict names that request. That includes a mutant
 //! which makes the system refuse requests, for example because it forgets their session. `survivors.txt`
 //! lists the exceptions.
+//!
+//! The tests take a [sample] of the mutants, and all of them from a `RASHOMON_EFFORT` of 6.
 
 mod mixes;
 mod world;
@@ -19,6 +21,7 @@ use rashomon_results::RunVerdict;
 use rashomon_run::in_wrapped_simulation;
 use rashomon_workloads::{WorkloadInfo, all, by_name};
 
+use crate::cases::cases;
 use world::{Mutant, MutantWorld, Mutation};
 
 const SURVIVORS: &str = include_str!("survivors.txt");
@@ -84,6 +87,17 @@ fn mutants(workload: &WorkloadInfo, plan: &Plan) -> Vec<Mutant> {
     workload.requests.iter().flat_map(of_request).filter(applies).collect()
 }
 
+/// The sample has one of so many mutants.
+fn sample_interval() -> usize {
+    Mutation::ALL.len().div_ceil(cases(1) as usize)
+}
+
+/// Some mutants of a workload. Its name decides which ones, so that each kind of mutation has its turn.
+fn sample(workload: &WorkloadInfo, mutants: Vec<Mutant>) -> impl Iterator<Item = Mutant> {
+    let first = workload.name.len() % sample_interval().min(mutants.len());
+    mutants.into_iter().skip(first).step_by(sample_interval())
+}
+
 fn is_caught(workload: &WorkloadInfo, refused: &[String], verdict: &RunVerdict) -> bool {
     // A verdict names the operation, such as `commit` for the request `commit_offsets`.
     let is_named = |op: &&str| {
@@ -104,7 +118,7 @@ fn only_the_listed_mutants_survive() {
     let mut unused: BTreeSet<&str> = survivors().collect();
     for workload in all() {
         let plan = plan(workload.name, "[]", 1);
-        for mutant in mutants(workload, &plan) {
+        for mutant in sample(workload, mutants(workload, &plan)) {
             let (verdict, refused) = run(&plan, &mutant);
             if is_caught(workload, &refused, &verdict) {
                 continue;
@@ -120,7 +134,9 @@ fn only_the_listed_mutants_survive() {
             }
         }
     }
-    errors.extend(unused.iter().map(|line| format!("no mutant needs this line: {line}")));
+    if sample_interval() == 1 {
+        errors.extend(unused.iter().map(|line| format!("no mutant needs this line: {line}")));
+    }
     assert!(errors.is_empty(), "{}", errors.join("\n"));
 }
 
@@ -135,7 +151,9 @@ fn a_short_run_sends_the_requests_that_must_be_refused_with_every_seed() {
         let is_listed = |mutant: &Mutant| survivors().any(|line| is_listed_in(line, workload.name, mutant));
         let mut trusting = mutants(workload, &plan(workload.name, "[]", 1));
         trusting.retain(|mutant| mutant.mutation == Mutation::Trusts && !is_listed(mutant));
-        for (mutant, seed) in trusting.iter().flat_map(|mutant| (1..=5).map(move |seed| (mutant, seed))) {
+        for (mutant, seed) in
+            trusting.iter().flat_map(|mutant| (1..=cases(1).into()).map(move |seed| (mutant, seed)))
+        {
             let (verdict, refused) = run(&short(seed), mutant);
             if !is_caught(workload, &refused, &verdict) {
                 errors.push(format!(
@@ -183,7 +201,7 @@ fn assert_allowed(workload: &str, mutation: Mutation, request: &str) {
         by_name(workload).unwrap().requests.iter().map(|example| Mutant::new(mutation, example));
     let mutant = mutants.find(|mutant| mutant.request == request).unwrap().one_in(5);
     for faults in ["[]", r#"["pause"]"#, r#"["kill"]"#, r#"["power-off"]"#] {
-        for seed in 0..5 {
+        for seed in 0..cases(1).into() {
             let (verdict, _) = run(&plan(workload, faults, seed), &mutant);
             assert_eq!(verdict.valid, Validity::Valid, "{faults}, seed {seed}: {}", verdict.summary);
         }

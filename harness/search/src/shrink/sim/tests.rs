@@ -30,7 +30,9 @@ fn flags(bug: &str) -> PlanFile {
 /// The first seed that fails, and the run.
 static FAILING: LazyLock<(Plan, SimulatedRun)> = LazyLock::new(|| {
     crate::register_systems();
-    let seeds = (0..300).map(|seed| plan_of(seed, &flags("retry-not-deduplicated")).unwrap());
+    let time_limit = Some(Duration::from_secs(2));
+    let small = PlanFile { nodes: Some(3), time_limit, rate: Some(50), ..flags("retry-not-deduplicated") };
+    let seeds = (0..300).map(|seed| plan_of(seed, &small).unwrap());
     let run = |plan: Plan| {
         let run =
             simulate(Source::Plan(&plan), Limits::default(), false, &mut NoObserver, &AtomicBool::new(false));
