@@ -25,7 +25,11 @@ phase() { printf '\n##### %s (at %s s)\n' "$1" "$SECONDS"; }
 fixtures() {
     local first second
     IFS=: read -r first _ second _ <<<"$1"
-    compgen -G ".ci/cases/*/$first.toml" || compgen -G ".ci/cases/$first/${second:-*}.toml"
+    {
+        compgen -G ".ci/cases/*/$first.toml" || compgen -G ".ci/cases/$first/${second:-*}.toml" || true
+        # The tag `slow` moves a case out of its folder.
+        [ "$first" != slow ] || grep --no-messages --files-with-matches '^tags = .*"slow"' .ci/cases/change/${second:-*}.toml || true
+    } | grep .
 }
 
 # install_for NAME: installs nextest, and the programs in the key `install` of these fixtures.
@@ -33,15 +37,16 @@ install_for() {
     .ci/install nextest $(grep -hPzo '(?m)^install = \[\K[^]]*' $(fixtures "$1") | tr '",\0' ' ' | xargs -n 1 | sort --unique)
 }
 
-# record NAME COMMAND...: runs a command, and records its output, its result and its time.
+# record NAME COMMAND...: runs a command, and records its output, its result, its wall time and its CPU time.
 record() {
-    local begin=$SECONDS result=passed
+    local begin=$SECONDS result=passed TIMEFORMAT='%0U %0S' user system
     printf '\n=== %s\n' "$1"
-    "${@:2}" </dev/null 2>&1 | tee "$CI_FOLDER/$1.log" || result=FAILED
+    { time "${@:2}" </dev/null 2>&1 | tee "$CI_FOLDER/$1.log"; } 2>"$CI_FOLDER/$1.time" || result=FAILED
     if [ $result = FAILED ] && [ -n "${is_optional:-}" ] && grep -q '^CANNOT RUN' "$CI_FOLDER/$1.log"; then
         result="NOT RUN"
     fi
-    printf '%-16s %-7s %5s s\n' "$1" "$result" $((SECONDS - begin)) >>"$results"
+    read -r user system <"$CI_FOLDER/$1.time"
+    printf '%-16s %-7s %5s s %5s CPU s\n' "$1" "$result" $((SECONDS - begin)) $((user + system)) >>"$results"
 }
 
 # run NAME...: runs steps and cases, one name after the other.
@@ -106,6 +111,7 @@ summary() {
         grep -a -A 10 '^ *---- .* ----$' "$CI_FOLDER/$name.log" || tail -n 40 "$CI_FOLDER/$name.log"
     done
     phase summary
+    bash .ci/times "$results" "$CI_FOLDER"/*.log
     cat "$results" "$CI_RETRIES"
     # nextest ends its output with the cases that failed, and those that passed only in a later attempt (FLAKY).
     sed --separate -n '/^CANNOT RUN/p; /^ *Summary \[/,$p' "$CI_FOLDER"/*.log

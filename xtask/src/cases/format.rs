@@ -49,6 +49,8 @@ pub(super) enum Tag {
     Docker,
     Engine,
     Benchmark,
+    /// The case belongs to the suite `slow`, although the other cases of its fixture do not.
+    Slow,
 }
 
 /// A list of steps. With `matrix`, `variants` or `each-system`, it becomes several tests.

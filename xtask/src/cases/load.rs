@@ -103,14 +103,15 @@ pub(super) fn parse(file: &str, source: &str) -> Result<Vec<Test>> {
         .map_err(|error| anyhow!("{}: {}", place(error.span().unwrap_or_default().start), error.message()))?;
     ensure!(!fixture.case.is_empty(), "{file}: there is no case");
     let fixture = Arc::new(fixture);
-    let prefix = file.trim_start_matches(".ci/cases/").trim_end_matches(".toml").replace('/', "::");
+    let path = file.trim_start_matches(".ci/cases/").trim_end_matches(".toml");
     let mut tests = Vec::new();
     for case in &fixture.case {
         ensure!(!case.name.is_empty() && !case.step.is_empty(), "{file}: a case needs a name and a step");
         ensure!(!case.matrix.values().any(Vec::is_empty), "{file}: `{}` has an empty matrix", case.name);
         let steps = fixture.setup.iter().chain(&case.step);
+        let path = if case.tags.contains(&Tag::Slow) { &path.replacen("change/", "slow/", 1) } else { path };
         let test = Test {
-            name: format!("{prefix}::{}", case.name),
+            name: format!("{}::{}", path.replace('/', "::"), case.name),
             tags: fixture.tags.iter().chain(&case.tags).copied().collect(),
             fixture: Arc::clone(&fixture),
             variables: fixture.variables.clone(),
