@@ -13,8 +13,8 @@ pub struct Conventions {
     pub first_node: NodeId,
     /// Whether all messages pass the harness through the standard streams of the nodes.
     pub uses_pipes: bool,
-    /// Whether it can get each workload of Maelstrom, also one that its file does not list. Requests then have
-    /// Maelstrom's types.
+    /// Whether it can get each workload of Maelstrom, also one that its file does not list. Requests then
+    /// have Maelstrom's types.
     pub takes_any_workload: bool,
     /// Whether its nodes always form one cluster, so that it cannot be a single server.
     pub is_always_cluster: bool,

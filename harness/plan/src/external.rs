@@ -40,8 +40,8 @@ pub struct ProgramInfo {
     pub needs_tun: bool,
     /// Whether its nodes cannot be reached from that network, like hosts and pods.
     pub needs_loopback: bool,
-    /// Whether its nodes speak Maelstrom's protocol. Code asks for the [`Conventions`](crate::Conventions) that
-    /// follow from it.
+    /// Whether its nodes speak Maelstrom's protocol. Other code asks for the
+    /// [`Conventions`](crate::Conventions) that follow from it.
     pub speaks_maelstrom: bool,
     /// Whether the file sets `settle`.
     pub(crate) has_settle: bool,

@@ -139,7 +139,7 @@ impl Plan {
             check::nemesis(&nemesis, Cluster { nodes, ..self.cluster() })
                 .map_err(|mistake| mistake.reason)?;
         }
-        let values = Values { nodes, concurrency, rate, time_limit, clocks, nemesis, ..self.values.clone() };
+        let values = Values { nodes, time_limit, clocks, rate, concurrency, nemesis, ..self.values.clone() };
         Ok(Plan { values, world: Arc::clone(&self.world) })
     }
 

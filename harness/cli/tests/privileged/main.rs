@@ -1,8 +1,8 @@
 //! Tests of the features that need the tun network or FUSE.
 //!
 //! They have their own `main`, because `#[test]` cannot ignore a test depending on the machine. The compiler
-//! reports a test that is missing from the list as dead code. The longest ones need a `RASHOMON_EFFORT` above 1, as
-//! in `.ci/run slow`.
+//! reports a test that is missing from the list as dead code. The longest ones need a `RASHOMON_EFFORT`
+//! above 1, as in `.ci/run slow`.
 
 #[path = "../../../../checkers/tests/checkers/cases.rs"]
 mod cases;

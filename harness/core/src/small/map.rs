@@ -11,8 +11,8 @@ use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
 /// A map with the order, the JSON and the debug output of a `BTreeMap`. It has the methods of [`LiteMap`].
 ///
-/// An insertion or a removal moves all later entries. So this is for a map whose size the plan bounds, such as
-/// one with an entry for each node or client. A map that grows with the history needs a B-tree.
+/// An insertion or a removal moves all later entries. So this is for a map whose size the plan bounds, such
+/// as one with an entry for each node or client. A map that grows with the history needs a B-tree.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct SmallMap<K, V>(LiteMap<K, V>);
 
@@ -20,6 +20,16 @@ impl<K, V> SmallMap<K, V> {
     /// An empty map.
     pub const fn new() -> SmallMap<K, V> {
         SmallMap(LiteMap::new_vec())
+    }
+
+    /// The keys, in order. Unlike those of [`LiteMap`], they have no debug output, which would not be a list.
+    pub fn keys(&self) -> impl DoubleEndedIterator<Item = &K> + ExactSizeIterator + Clone {
+        self.0.as_slice().iter().map(|(key, _)| key)
+    }
+
+    /// The values, in the order of their keys.
+    pub fn values(&self) -> impl DoubleEndedIterator<Item = &V> + ExactSizeIterator + Clone {
+        self.0.as_slice().iter().map(|(_, value)| value)
     }
 
     /// The values, in the order of their keys.
@@ -127,7 +137,6 @@ impl<K, V> IntoIterator for SmallMap<K, V> {
     }
 }
 
-#[expect(clippy::into_iter_without_iter, reason = "`LiteMap` has the method")]
 impl<'a, K, V> IntoIterator for &'a SmallMap<K, V> {
     type Item = (&'a K, &'a V);
     type IntoIter = <&'a LiteMap<K, V> as IntoIterator>::IntoIter;
@@ -137,7 +146,6 @@ impl<'a, K, V> IntoIterator for &'a SmallMap<K, V> {
     }
 }
 
-#[expect(clippy::into_iter_without_iter, reason = "`LiteMap` has the method")]
 impl<'a, K, V> IntoIterator for &'a mut SmallMap<K, V> {
     type Item = (&'a K, &'a mut V);
     type IntoIter = <&'a mut LiteMap<K, V> as IntoIterator>::IntoIter;

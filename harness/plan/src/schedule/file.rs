@@ -139,7 +139,9 @@ fn parse_current(origin: &str, text: &str, machine: Machine) -> Result<Schedule,
     let options = flags.options.clone();
     let simulation = flags.simulation.unwrap_or_default();
     let named = flags.workload_options.clone();
-    let request = Request::new(PlanFile::default()).with_file(flags, origin, text);
+    // An error in the plan has its line in the whole file.
+    let plan_text = "\n".repeat(line(file.plan) - 1) + file.plan.get();
+    let request = Request::new(PlanFile::default()).with_file(flags, origin, &plan_text);
     let mut plan = request.on(Environment::Simulation, machine).resolve_or(0)?;
     // Fields that a schedule omits get their defaults, not the values from the bug's plan.
     let mix = Mix::try_from(named).map_err(|reason| wrong(1, reason))?;

@@ -33,7 +33,7 @@ impl Attempts {
 
     /// Whether some nodes execute this operation, and others never do, as followers refuse writes.
     pub fn has_followers(&self, operation: &str) -> bool {
-        let nodes = || self.by_operation.get(operation).into_iter().flat_map(|nodes| nodes.values());
+        let nodes = || self.by_operation.get(operation).into_iter().flat_map(SmallMap::values);
         nodes().any(|node| has_worked(node.all)) && !nodes().all(|node| has_worked(node.all))
     }
 

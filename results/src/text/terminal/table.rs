@@ -19,7 +19,8 @@ pub enum Align {
 }
 
 impl Align {
-    /// Adds spaces until the text takes `width` columns of a terminal, where a character may take two or none.
+    /// Adds spaces until the text takes `width` columns of a terminal, where a character may take two or
+    /// none.
     pub fn pad(self, text: &str, width: usize) -> String {
         let alignment = if self == Align::Left { Alignment::Left } else { Alignment::Right };
         pad_str(text, width, alignment, None).into_owned()

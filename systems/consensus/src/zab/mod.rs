@@ -114,8 +114,8 @@
 //! - If a server has accepted a later epoch than the leader's, the leader returns to the election. Otherwise
 //!   that server could never join, since it refuses earlier epochs.
 //! - A server takes a snapshot after a fixed number of transactions, and when it has delivered many at once,
-//!   as after a restart. ZooKeeper draws that number at random, so that its servers do not all take one at the
-//!   same time.
+//!   as after a restart. ZooKeeper draws that number at random, so that its servers do not all take one at
+//!   the same time.
 //! - An observer gets proposals and commits like a follower. ZooKeeper sends it only committed transactions
 //!   (INFORM).
 //! - A path can have children without having a node. In ZooKeeper, a parent is created first and deleted

@@ -58,7 +58,7 @@ impl Operation {
             "{phase} key {:.20} at {:?}, answered by {:?}",
             self.ask.key(),
             self.asked,
-            self.answers.keys()
+            Vec::from_iter(self.answers.keys())
         )
     }
 }

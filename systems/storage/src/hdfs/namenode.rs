@@ -3,10 +3,10 @@
 //! The edit log has the files, their leases, and the stamps of their blocks. Which DataNode has which replica
 //! is not in it: DataNodes report that.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use rand::seq::{IteratorRandom, SliceRandom};
-use rashomon_core::{BootError, Node, NodeId, SmallSet};
+use rashomon_core::{BootError, Node, NodeId};
 use rashomon_kit::{few_entries, names};
 use serde_json::{Value, json};
 use tracing::{info, warn};
@@ -37,7 +37,7 @@ pub(super) struct NameNode {
     pub(super) files: BTreeMap<String, File>,
     pub(super) blocks: BTreeMap<BlockId, Block>,
     /// The DataNodes that send heartbeats.
-    alive: SmallSet<NodeId>,
+    alive: BTreeSet<NodeId>,
     /// Whether the NameNode has restarted and is still learning where the replicas are. A pipeline or
     /// recovery that started now would miss some of them.
     is_in_safe_mode: bool,
@@ -61,14 +61,14 @@ pub(super) struct Block {
     /// Whether a client is writing the block.
     pub(super) is_open: bool,
     /// The DataNodes that are alive and have an up-to-date replica.
-    pub(super) replicas: SmallSet<NodeId>,
+    pub(super) replicas: BTreeSet<NodeId>,
 }
 
 impl NameNode {
     /// Rebuilds a NameNode from its edit log.
     pub(super) fn boot(config: Config, records: Vec<Record>) -> Result<NameNode, BootError> {
         let journal = Journal::new(records.len(), config.checkpoint_every);
-        let (files, blocks, alive) = (BTreeMap::new(), BTreeMap::new(), SmallSet::new());
+        let (files, blocks, alive) = (BTreeMap::new(), BTreeMap::new(), BTreeSet::new());
         let (stamp, is_in_safe_mode) = (Stamp::default(), !records.is_empty());
         let mut node =
             NameNode { config, stamp, files, blocks, alive, is_in_safe_mode, journal, recent: Recent::new() };
@@ -98,7 +98,7 @@ impl NameNode {
     fn block(&mut self, file: &str, block: BlockId) -> &mut Block {
         self.blocks.entry(block).or_insert_with(|| {
             self.files.entry(file.to_owned()).or_default().blocks.push(block);
-            let (file, replicas) = (file.to_owned(), SmallSet::new());
+            let (file, replicas) = (file.to_owned(), BTreeSet::new());
             Block { file, stamp: Stamp::default(), length: 0, is_open: true, replicas }
         })
     }
@@ -133,7 +133,7 @@ impl NameNode {
     }
 
     /// The live DataNodes in `among`, in random order.
-    pub(super) fn choose(&self, among: &SmallSet<NodeId>, cx: &mut Cx<'_>) -> Vec<NodeId> {
+    pub(super) fn choose(&self, among: &BTreeSet<NodeId>, cx: &mut Cx<'_>) -> Vec<NodeId> {
         let mut chosen: Vec<NodeId> = among.intersection(&self.alive).copied().collect();
         chosen.shuffle(cx.rng());
         chosen
@@ -291,6 +291,7 @@ impl NameNode {
         let at_once = cx.limit(COPIED_AT_ONCE, 8).max(self.blocks.len() / REPLICATION_ROUNDS);
         for (block, state) in self.blocks.iter().filter(lacks_replicas).take(at_once) {
             let from = state.replicas.iter().choose(cx.rng());
+            // With another type of set, `choose` would draw other numbers, and stored seeds other runs.
             let to = self.alive.difference(&state.replicas).choose(cx.rng());
             if let (Some(from), Some(to)) = (from, to) {
                 info!("re-replicating block {block} with stamp {} from {from} to {to}", state.stamp);

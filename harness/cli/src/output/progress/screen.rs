@@ -129,7 +129,7 @@ fn paint(state: &Mutex<State>, begun: Instant, ended: &Receiver<()>) {
             let mut state = lock(state);
             if is_last {
                 // Cases still run if the process is about to exit.
-                while let Some(id) = state.cases.keys().next().copied() {
+                while let Some((&id, _)) = state.cases.first() {
                     state.end_case(id);
                 }
             }
