@@ -41,3 +41,14 @@ pub(crate) fn whole(text: &str) -> String {
     let is_formula = text.trim_start().starts_with(['=', '+', '-', '@']) && text.parse::<f64>().is_err();
     format!("{}{text}", if is_formula { "'" } else { "" })
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_text_stays_one_cell_and_is_no_formula() {
+        let row = ["a,b", "say \"hi\"", "two\nlines", "=1+1", "-1"].map(whole).to_vec();
+        assert_eq!(to_string([row].into_iter()), "\"a,b\",\"say \"\"hi\"\"\",\"two\nlines\",'=1+1,-1\n");
+    }
+}

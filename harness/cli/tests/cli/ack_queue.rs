@@ -1,5 +1,8 @@
 //! The workload `ack-queue` against `examples/broker.rs`, which `cargo test` builds as well.
 
+use macro_rules_attribute::apply;
+
+use crate::live_test;
 use crate::support::{command, example, store};
 
 const FILE: &str = r#"
@@ -33,14 +36,14 @@ fn test(file: &str, code: i32, words: &str) {
     assert!(text.contains(words), "{text}");
 }
 
-#[test]
+#[apply(live_test!)]
 fn a_correct_broker_with_indeterminate_operations_is_valid() {
     for client in [HTTP, COMMAND] {
         test(&(FILE.replace("MODE", "correct") + client), 0, "valid    ack-queue");
     }
 }
 
-#[test]
+#[apply(live_test!)]
 fn a_broker_that_drops_messages_is_invalid() {
     for client in [HTTP, COMMAND] {
         let file = format!("recovery-timeout = '3s'{}{client}", FILE.replace("MODE", "lossy"));
@@ -48,7 +51,7 @@ fn a_broker_that_drops_messages_is_invalid() {
     }
 }
 
-#[test]
+#[apply(live_test!)]
 fn the_file_must_say_how_long_messages_are_hidden() {
     test(&(FILE.replace("settle = \"1s\"", "") + HTTP), 254, "needs `settle`");
 }

@@ -4,6 +4,9 @@ use std::fs;
 use std::io::Write;
 use std::path::Path;
 
+use macro_rules_attribute::apply;
+
+use crate::live_test;
 use crate::support::{feed, run};
 
 const VALID: &str = "0 :invoke :write 1\n0 :ok :write 1\n0 :invoke :read nil\n0 :ok :read 1\n";
@@ -115,7 +118,7 @@ fn times_since_1970_get_a_note() {
     feed(&folder, "check -", &(event("invoke") + &event("ok"))).logs("times were read as nanoseconds");
 }
 
-#[test]
+#[apply(live_test!)]
 fn plans_and_scripts_may_have_a_byte_order_mark() {
     let folder = tempfile::tempdir().unwrap();
     let plan = r#"{"version": 1, "system": "echo", "time-limit": "1s", "rate": 50, "seed": 1}"#;
@@ -128,7 +131,7 @@ fn plans_and_scripts_may_have_a_byte_order_mark() {
         .prints("> read x");
 }
 
-#[test]
+#[apply(live_test!)]
 fn a_refusal_names_its_cause() {
     let folder = tempfile::tempdir().unwrap();
     write(&folder.path().join("latin.toml"), b"version = 1\n# M\xfcller\n");

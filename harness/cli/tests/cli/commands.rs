@@ -5,11 +5,13 @@ use std::io::Write;
 use std::path::{Path, PathBuf};
 use std::process::Child;
 
+use macro_rules_attribute::apply;
 use rashomon_core::History;
 use serde_json::Value;
 use tempfile::TempDir;
 
 use crate::cases::cases;
+use crate::live_test;
 use crate::support::arguments::{Arguments, words};
 use crate::support::{command, interrupt, run, wait};
 
@@ -72,7 +74,7 @@ fn endless(folder: &TempDir) -> Child {
     command(folder, arguments).spawn().unwrap()
 }
 
-#[test]
+#[apply(live_test!)]
 fn a_valid_run_exits_0_and_leaves_all_its_files() {
     let folder = folder();
     let stdout = run(&folder, "test raft --time-limit 1s --rate 50 --nemesis none --seed 5").exits(0).stdout;
@@ -120,7 +122,7 @@ fn an_invalid_history_exits_1_and_says_because() {
     assert!(folder.path().join("stale.html").exists());
 }
 
-#[test]
+#[apply(live_test!)]
 fn a_run_without_the_requested_faults_exits_2() {
     let folder = folder();
     let plan = r#"{"version":1,"system":"raft","time-limit":"1s",
@@ -140,7 +142,7 @@ fn a_history_without_ops_exits_2() {
     run(&folder, "check empty.jsonl --model register").exits(2);
 }
 
-#[test]
+#[apply(live_test!)]
 fn bad_input_exits_254_and_names_file_line_and_reason() {
     let folder = folder();
     written(&folder, "plan.json", "{\"version\":1,\n\"system\":\"raft\",\n\"workload\":\"registr\"}");
@@ -171,14 +173,14 @@ fn bad_input_exits_254_and_names_file_line_and_reason() {
     }
 }
 
-#[test]
+#[apply(live_test!)]
 fn a_harness_that_cannot_work_exits_255_and_says_why() {
     let folder = folder();
     run(&folder, "test raft --out /proc/runs --junit junit.xml").exits(255).logs("/proc/runs");
     assert!(std::fs::read_to_string(folder.path().join("junit.xml")).unwrap().contains("/proc/runs"));
 }
 
-#[test]
+#[apply(live_test!)]
 fn help_and_version_exit_0() {
     let folder = folder();
     for arguments in ["--help", "--version", "test --help", "check --help"] {
@@ -192,7 +194,7 @@ fn help_and_version_exit_0() {
     }
 }
 
-#[test]
+#[apply(live_test!)]
 fn every_flag_of_test_has_a_heading() {
     let help = run(folder(), "test --help").stdout;
     let others = help.split_once("\nOptions:\n").unwrap().1.split_once(":\n").unwrap().0;
@@ -207,7 +209,7 @@ fn completions_have_commands_and_flags() {
     }
 }
 
-#[test]
+#[apply(live_test!)]
 fn help_texts_name_pages_that_the_binary_has() {
     let folder = folder();
     // The completions of zsh contain the short help of every command and flag.
@@ -366,7 +368,7 @@ fn a_seeded_bug_is_found_in_simulation_and_its_seed_replays() {
 const FAILING: &str = "sim raft --seeds 200 --bug leader-counts-twice --time-limit 3s --nodes 5 \
                        --rate 300 --nemesis partition --nemesis-interval=400ms";
 
-#[test]
+#[apply(live_test!)]
 fn a_failing_seed_is_shrunk_and_its_schedule_repeats_the_run() {
     let folder = folder();
     let stdout = run(&folder, FAILING).exits(1).stdout;
@@ -392,7 +394,7 @@ fn a_failing_seed_is_shrunk_and_its_schedule_repeats_the_run() {
     assert!(live.stdout.contains("2 cases: "), "{}", live.stdout);
 }
 
-#[test]
+#[apply(live_test!)]
 fn a_budget_runs_seeds_until_it_ends() {
     let suite: Value = run(folder(), "sim echo --time-limit 1s --rate 20 --budget 3s --jobs 1 --json").json();
     assert!(suite["cases"].as_array().unwrap().len() > 1);
@@ -406,7 +408,7 @@ fn a_budget_does_not_change_a_simulation() {
     assert!(!ended.stdout.contains("not deterministic"), "{}", ended.stdout);
 }
 
-#[test]
+#[apply(live_test!)]
 fn a_budget_that_is_too_short_is_refused_with_the_time_that_is_needed() {
     for (command, needed) in [
         ("sim raft --budget 1s", "a sweep with its report needs at least 2s"),
@@ -453,7 +455,7 @@ fn a_failing_seed_is_not_shrunk_with_no_shrink() {
     assert!(run.join("trace.jsonl").exists() && !run.join("shrunk.json").exists());
 }
 
-#[test]
+#[apply(live_test!)]
 fn a_bad_schedule_exits_254_and_names_file_line_and_reason() {
     let folder = folder();
     let plan = r#""plan":{"version":1,"system":"raft"}"#;
@@ -519,7 +521,7 @@ fn allowed_behaviour_is_shown_and_not_reported() {
         .logs("did you mean `replaced-and-unaware`?");
 }
 
-#[test]
+#[apply(live_test!)]
 fn a_run_is_replayed_with_the_faults_that_were_injected() {
     let folder = folder();
     // With this seed the last kill is well before the end: one at the very end is outrun by it the second

@@ -6,8 +6,10 @@
 use std::fs;
 use std::path::Path;
 
+use macro_rules_attribute::apply;
 use serde_json::Value;
 
+use crate::live_test;
 use crate::support::{command, store};
 
 const KILL: &str = r#"{"version": 1, "time-limit": "500ms", "rate": 300, "seed": 4,
@@ -33,7 +35,7 @@ fn assert_quotes(verdict: &Value, message: &str, frame: &str) {
     assert!(text("signature").contains(frame), "no `{frame}` in {finding:#}");
 }
 
-#[test]
+#[apply(live_test!)]
 fn no_policy_covers_a_segmentation_fault_that_a_runtime_has_caught() {
     for (log, status, message, frame) in [
         ("go-nil", 2, "nil pointer dereference", "handleError"),
@@ -50,7 +52,7 @@ fn no_policy_covers_a_segmentation_fault_that_a_runtime_has_caught() {
     }
 }
 
-#[test]
+#[apply(live_test!)]
 fn other_panics_are_no_segmentation_faults() {
     for (log, status) in [("go-panic", 2), ("go-recovered", 1)] {
         let verdict = verdict(log, status, "always");
@@ -59,7 +61,7 @@ fn other_panics_are_no_segmentation_faults() {
     }
 }
 
-#[test]
+#[apply(live_test!)]
 fn a_finding_quotes_the_message_and_then_names_the_frame() {
     for (log, status, message, frame) in [
         ("go-panic", 2, "panic: index is torn", "main.(*Store).handleError"),

@@ -1,5 +1,8 @@
 //! Nodes that read requests on standard input, `durable = "process-crash"` and `locks-end-with-node`.
 
+use macro_rules_attribute::apply;
+
+use crate::live_test;
 use crate::support::{self, Ended, store};
 
 const PLAN: &str = r#"{"version": 1, "system": "store.toml", "time-limit": "3s", "nemesis": {"script": [
@@ -18,13 +21,13 @@ fn test(workload: &str, first: &str) -> Ended {
         .ended
 }
 
-#[test]
+#[apply(live_test!)]
 fn a_node_serves_on_standard_input_and_a_kill_may_lose_nothing() {
     test("many-registers", "true").exits(0);
     test("many-registers", "rm -f key-*").exits(1).prints("<-- impossible");
 }
 
-#[test]
+#[apply(live_test!)]
 fn a_workload_that_cannot_allow_losses_is_refused() {
     for workload in ["set", "custom"] {
         test(workload, "true").exits(254).logs("store.toml:4").logs("Use register, read-write");
@@ -48,7 +51,7 @@ fn test_locks(behaviour: &str) -> Ended {
         .ended
 }
 
-#[test]
+#[apply(live_test!)]
 fn a_kill_may_end_locks_but_explains_no_later_second_holder() {
     test_locks("correct").exits(0).prints("ephemeral-mutex");
     test_locks("shared-locks").exits(1).prints("two-holders");

@@ -1,5 +1,6 @@
 //! The events that the harness observes from outside trigger faults, in both worlds.
 
+use macro_rules_attribute::apply;
 use serde_json::{Value, json};
 
 /// Runs `raft` as a black box with a script. Returns the exit code and the output.
@@ -18,7 +19,7 @@ fn on(event: &str, fault: &str) -> Value {
     json!({"on": {"probe": event}, "do": {"fault": fault, "target": "source"}, "for": "200ms"})
 }
 
-#[test]
+#[apply(live_test!)]
 fn each_observed_event_triggers_its_fault() {
     let mut script =
         json!([on("leader", "isolate"), on("ack", "kill"), on("restart", "pause"), on("sync", "isolate")]);
@@ -35,7 +36,7 @@ fn each_observed_event_triggers_its_fault() {
     }
 }
 
-#[test]
+#[apply(live_test!)]
 fn a_script_must_not_wait_for_an_event_that_never_comes() {
     let (code, text) = run("sim", &json!([on("ack", "pause"), on("restart", "pause")]));
     assert!(code == Some(2) && text.contains("event `restart`, which never came"), "{text}");

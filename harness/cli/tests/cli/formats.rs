@@ -3,8 +3,10 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 
+use macro_rules_attribute::apply;
 use serde_json::Value;
 
+use crate::live_test;
 use crate::support::run;
 
 /// The fields of a kind of document: name, type, and whether it may be missing.
@@ -122,7 +124,7 @@ fn verdicts_and_the_files_of_a_run_have_the_documented_fields() {
     }
 }
 
-#[test]
+#[apply(live_test!)]
 fn suites_have_the_documented_fields() {
     let folder = tempfile::tempdir().unwrap();
     for arguments in [

@@ -5,8 +5,10 @@ use std::fs;
 use std::path::Path;
 use std::process::Command;
 
+use macro_rules_attribute::apply;
 use tempfile::TempDir;
 
+use crate::live_test;
 use crate::support::{Ended, command_of, example, wait};
 
 const PAGE: &str = include_str!("../../../../docs/guide/functions.md");
@@ -97,7 +99,7 @@ fn output_of(example: &str, job: &str) -> String {
     fs::read_to_string(folder.path().join("runs/latest/output.txt")).unwrap()
 }
 
-#[test]
+#[apply(live_test!)]
 fn real_processes_build_the_inverted_index() {
     let mut index: BTreeMap<String, BTreeSet<usize>> = BTreeMap::new();
     for (line, number) in LICENSE.to_lowercase().lines().zip(1..) {
@@ -110,7 +112,7 @@ fn real_processes_build_the_inverted_index() {
     assert_eq!(output_of("inverted-index", "inverted-index").lines().collect::<Vec<_>>(), expected);
 }
 
-#[test]
+#[apply(live_test!)]
 fn real_processes_run_transformations() {
     assert!(output_of("transformations", "common-words").contains("11\t[10,\"contributor\"]\n"));
     assert!(output_of("transformations", "predictions").contains("\"apache\"\t[null,"));

@@ -6,8 +6,10 @@
 
 use std::process::Command;
 
+use macro_rules_attribute::apply;
 use serde_json::{Value, json};
 
+use crate::live_test;
 use crate::support::store::{Outcome, folder};
 use crate::support::{command, example};
 
@@ -122,12 +124,12 @@ impl Run {
     }
 }
 
-#[test]
+#[apply(live_test!)]
 fn correct_programs_are_valid() {
     cluster("correct").run().exits(0).shows("and a new write");
 }
 
-#[test]
+#[apply(live_test!)]
 fn a_success_with_impossible_content_is_a_violation() {
     store("garbage").run().violates("malformed-reply").shows(r#""value":"@@garbage""#);
     cluster("then-not-json").run().violates("malformed-reply").shows("status 200: <html>");
@@ -137,34 +139,34 @@ fn a_success_with_impossible_content_is_a_violation() {
     rashomon(&mut maelstrom).violates("malformed-reply").shows(r#""type":"txn_ok""#);
 }
 
-#[test]
+#[apply(live_test!)]
 fn a_reply_that_was_cut_short_is_only_an_error() {
     let test = Test { system: "expected-errors = '50%'", script: "", ..store("cut-short") };
     let errors = test.run().exits(0).verdict["errors"].to_string();
     assert!(errors.contains("in the middle of a reply"), "{errors}");
 }
 
-#[test]
+#[apply(live_test!)]
 fn other_nodes_do_not_hide_one_that_is_broken() {
     cluster("then-unavailable").run().violates("liveness").shows("the end of the log of n3");
 }
 
-#[test]
+#[apply(live_test!)]
 fn a_kill_must_not_leave_a_key_locked() {
     store("keeps-locks").run().violates("liveness").shows("the key is locked");
 }
 
-#[test]
+#[apply(live_test!)]
 fn a_crash_without_a_fault_is_a_violation() {
     Test { script: "", ..store("aborts") }.run().violates("crash").shows("SIGABRT");
 }
 
-#[test]
+#[apply(live_test!)]
 fn the_retries_of_a_client_hide_no_errors() {
     store("then-overloaded").run().violates_liveness("slow-recovery").shows("status 503: overloaded");
 }
 
-#[test]
+#[apply(live_test!)]
 fn a_node_must_pass_its_own_health_check_again() {
     let node = "ready = 'http://{ip}:8000/health'";
     Test { node, ..store("then-unhealthy") }
@@ -174,12 +176,12 @@ fn a_node_must_pass_its_own_health_check_again() {
     Test { node, ..store("correct") }.run().exits(0);
 }
 
-#[test]
+#[apply(live_test!)]
 fn lasting_429s_are_neither_valid_nor_invalid() {
     store("then-rate-limit").run().exits(2).shows("A rate limit may explain that");
 }
 
-#[test]
+#[apply(live_test!)]
 fn a_program_may_exit_if_its_file_says_so_but_must_start_again() {
     let node = r#"restart = "on-failure""#;
     let script = r#"{"at": "1500ms", "do": {"fault": "kill", "target": "all"}, "for": "200ms"}"#;
@@ -194,7 +196,7 @@ fn a_program_may_exit_if_its_file_says_so_but_must_start_again() {
         .notes("exits");
 }
 
-#[test]
+#[apply(live_test!)]
 fn no_peer_is_awaited_after_a_node_has_exited_for_good() {
     let node = r#"command = """sh -c 'mode=needs-primary; [ {node} = n1 ] && mode=then-cannot-start; \
         exec test-store $mode {node} {ip} {dir} {first}'""""#;
@@ -203,7 +205,7 @@ fn no_peer_is_awaited_after_a_node_has_exited_for_good() {
     assert!(!run.verdict.to_string().contains("not-ready"), "{}", run.screen);
 }
 
-#[test]
+#[apply(live_test!)]
 fn a_crash_ends_the_wait_for_the_errors_of_the_start() {
     // The primary ends after a few writes, and the other nodes then fail all requests.
     let file = r#"nodes = 3
@@ -214,7 +216,7 @@ fn a_crash_ends_the_wait_for_the_errors_of_the_start() {
     assert!(!run.screen.contains("the errors of the start"), "{}", run.screen);
 }
 
-#[test]
+#[apply(live_test!)]
 fn the_restart_policy_decides_whether_a_program_returns_after_it_lost_a_child() {
     let run = |policy: &str| {
         let parent = r#"node.command = 'sh -c "test-store correct {node} {ip} {dir} {first}; exit 0"'"#;
@@ -228,7 +230,7 @@ fn the_restart_policy_decides_whether_a_program_returns_after_it_lost_a_child() 
     run("").exits(0);
 }
 
-#[test]
+#[apply(live_test!)]
 fn reports_in_a_log_are_pointed_out_or_fatal() {
     store("then-race").run().violates("assertion").shows("DATA RACE").shows_once("main.put()");
     let known = "[[known]]\nanomaly = 'fatal-log'\nlog = 'DATA RACE'\nreason = 'a counter has no lock'";
@@ -246,7 +248,7 @@ fn reports_in_a_log_are_pointed_out_or_fatal() {
     Test { node: r#"fatal-log = "(""#, ..store("correct") }.run().exits(254).shows("store.toml");
 }
 
-#[test]
+#[apply(live_test!)]
 fn a_target_that_cannot_be_resolved_is_refused() {
     let script = r#"{"at": "1s", "do": {"fault": "kill", "target": "source"}}"#;
     Test { script, ..cluster("correct") }.run().exits(254).shows("cannot be resolved");
@@ -263,7 +265,7 @@ fn a_target_that_cannot_be_resolved_is_refused() {
         .shows("cannot be resolved");
 }
 
-#[test]
+#[apply(live_test!)]
 fn a_wrong_description_stops_the_run_before_any_fault() {
     store("unauthorized").run().exits(254).shows("GET /").shows("status 401: no token");
     store("cannot-start").run().exits(254).shows("corrupt log");
@@ -273,7 +275,7 @@ fn a_wrong_description_stops_the_run_before_any_fault() {
         .shows_once("Traceback:\n      File");
 }
 
-#[test]
+#[apply(live_test!)]
 fn the_start_of_a_client_does_not_count_against_the_timeout() {
     let run = Test { has_client_program: true, script: "", ..store("slow-start") }.run().exits(0);
     assert!(!run.screen.contains("timed out"), "{}", run.screen);
@@ -300,21 +302,21 @@ fn run_with_damage(behaviour: &str, node: &str, script: &[Value]) -> Outcome {
     crate::support::store::run(&mut command(&folder, test))
 }
 
-#[test]
+#[apply(live_test!)]
 fn killing_a_process_that_hangs_on_a_damaged_file_does_not_restore_the_file() {
     let in_shell = r#"command = "sh -c 'test-store {behaviour} {node} {ip} {dir} {first}; exit $?'""#;
     let script = [fault("1s", "bit-flip", "n3"), fault("3s", "kill-child", "n3")];
     run_with_damage("hangs-on-damage", in_shell, &script).ended.exits(1).prints("n3 was not ready");
 }
 
-#[test]
+#[apply(live_test!)]
 fn a_node_that_opens_its_port_may_refuse_to_get_ready_with_a_damaged_file() {
     let ready = "ready = { log = 'listening as' }";
     let outcome = run_with_damage("refuses-damage", ready, &[fault("1s", "bit-flip", "n3")]);
     outcome.ended.exits(2).prints("may refuse to serve");
 }
 
-#[test]
+#[apply(live_test!)]
 fn a_start_may_wait_for_another_node_that_refuses_a_damaged_file() {
     let script = [fault("1s", "bit-flip", "n1"), fault("1s", "kill", "n3")];
     run_with_damage("needs-primary", "", &script).ended.exits(2).prints("may refuse to serve");

@@ -2,9 +2,11 @@
 
 use std::fs;
 
+use macro_rules_attribute::apply;
 use serde_json::Value;
 use tempfile::TempDir;
 
+use crate::live_test;
 use crate::stored::stored;
 use crate::support::{run, store};
 
@@ -33,7 +35,7 @@ fn accepted(flaw: &str) -> TempDir {
     folder
 }
 
-#[test]
+#[apply(live_test!)]
 fn the_printed_entry_accepts_its_finding_in_every_output() {
     let folder = accepted("in-memory");
     let verdict = expect(&folder, &format!("{TEST} --out known"), 0, "known");
@@ -53,7 +55,7 @@ fn the_printed_entry_accepts_its_finding_in_every_output() {
     assert!(verdict["command"].as_str().unwrap().ends_with("--no-known"));
 }
 
-#[test]
+#[apply(live_test!)]
 fn a_fresh_cluster_takes_over_after_a_known_crash() {
     let folder = accepted("then-cannot-start");
     let test = "test store.toml --nemesis kill,pause --nemesis-interval 500ms --time-limit 3s --rate 200 \
@@ -68,7 +70,7 @@ fn a_fresh_cluster_takes_over_after_a_known_crash() {
     assert_eq!(store::list(&expect(&folder, "merge test --out all --json", 0, "known")["cases"]).count(), 1);
 }
 
-#[test]
+#[apply(live_test!)]
 fn a_search_needs_a_complete_run_and_stops_at_another_crash() {
     let folder = accepted("then-cannot-start");
     let search = "explore store.toml --nemesis kill --seed 1 --seeds 1 --rate 40 --json";
@@ -83,7 +85,7 @@ fn a_search_needs_a_complete_run_and_stops_at_another_crash() {
     assert!(read(&folder, "other/index.html").contains(r#"class="gap">not tried"#));
 }
 
-#[test]
+#[apply(live_test!)]
 fn a_known_crash_does_not_hide_the_loss_of_data() {
     let file = "node.restart-command = 'sh -c \"rm $0/log; exec test-store correct {node} {ip} $0 {first}\" {dir}'\n\
                 settings.behaviour = 'aborts'\n[[known]]\nanomaly = 'crash'\nlog = 'SIGABRT'\nreason = 'reported'";
@@ -92,7 +94,7 @@ fn a_known_crash_does_not_hide_the_loss_of_data() {
     assert!(store::list(&verdict["findings"]).any(|finding| finding["known"]["reason"] == "reported"));
 }
 
-#[test]
+#[apply(live_test!)]
 fn a_malformed_or_broad_entry_is_refused_with_its_line() {
     for (entry, error) in [
         ("reason = 'r'", "6: [[known]] needs `anomaly`"),

@@ -2,6 +2,9 @@
 
 use std::fs;
 
+use macro_rules_attribute::apply;
+
+use crate::live_test;
 use crate::support::run;
 
 const PAGE: &str = include_str!("../../../../docs/reference/limits.md");
@@ -16,7 +19,7 @@ client.http.read = { get = "/{key}", value = "/value" }
 client.http.write = { put = "/{key}/{value}" }
 "#;
 
-#[test]
+#[apply(live_test!)]
 fn flags_have_the_limits_of_the_page() {
     let folder = tempfile::tempdir().unwrap();
     for (row, arguments, error) in [
@@ -30,7 +33,7 @@ fn flags_have_the_limits_of_the_page() {
     }
 }
 
-#[test]
+#[apply(live_test!)]
 fn system_files_have_the_limits_of_the_page() {
     let folder = tempfile::tempdir().unwrap();
     fs::write(folder.path().join("large.pem"), " ".repeat((4 << 20) + 1)).unwrap();

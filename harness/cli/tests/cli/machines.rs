@@ -2,9 +2,11 @@
 
 use std::fs::{read_to_string, write};
 
+use macro_rules_attribute::apply;
 use serde_json::Value;
 use tempfile::TempDir;
 
+use crate::live_test;
 use crate::support::{machine, run};
 
 /// A client that needs no node: it keeps each register in a file, above the folder of its node.
@@ -40,7 +42,7 @@ fn a_program_gets_the_tun_fabric_if_doctor_says_that_it_works() {
     ended.logs(if works { "fabric tun" } else { "fabric loopback" });
 }
 
-#[test]
+#[apply(live_test!)]
 fn shards_without_a_seed_do_not_overlap_and_can_be_merged() {
     let folder = tempfile::tempdir().unwrap();
     let search = "explore raft --nodes 1 --nemesis none --rate 100 --time-limit 1s --seeds 2 --json";
@@ -56,7 +58,7 @@ fn shards_without_a_seed_do_not_overlap_and_can_be_merged() {
     assert!(merged.contains("2 cases") && !merged.contains("missing"), "{merged}");
 }
 
-#[test]
+#[apply(live_test!)]
 fn every_output_names_the_faults_that_were_not_possible() {
     for command in [
         TEST,

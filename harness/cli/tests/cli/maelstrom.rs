@@ -4,21 +4,21 @@
 use std::fs::{self, Permissions};
 use std::os::unix::fs::PermissionsExt;
 use std::path::Path;
-use std::process::{Command, Output};
 
+use macro_rules_attribute::apply;
 use serde_json::Value;
 use tempfile::TempDir;
 
-use crate::support::{self, example, store};
+use crate::live_test;
+use crate::support::{self, Ended, example, store};
 
 const PARTITIONS: [&str; 4] = ["--nemesis", "partition", "--nemesis-interval", "1"];
 
-fn rashomon(workload: &str, bin: &Path, flags: &[&str], arguments: &[&str]) -> Output {
+fn rashomon(workload: &str, bin: &Path, flags: &[&str], arguments: &[&str]) -> Ended {
     let folder = tempfile::tempdir().unwrap();
-    let mut command = Command::new(env!("CARGO_BIN_EXE_rashomon"));
-    command.args(["maelstrom", "test", "--seed", "5", "--json", "-w", workload, "--bin"]).arg(bin);
-    command.arg("--out").arg(folder.path()).args(flags).arg("--").args(arguments);
-    command.output().unwrap()
+    let mut command = support::command(&folder, "maelstrom test --seed 5 --json -w");
+    command.args([workload, "--bin"]).arg(bin).args(flags).arg("--").args(arguments);
+    support::feed_command(&mut command, "")
 }
 
 /// Runs an example for a few seconds. Returns the exit code, the verdict, and the names of the anomalies.
@@ -26,13 +26,12 @@ fn run(workload: &str, flags: &[&str], arguments: &[&str]) -> (Option<i32>, Valu
     let usual = ["--rate", "200", "--concurrency", "2n", "--settle", "1s"];
     let short = ["--time-limit", "3"].iter().filter(|_| !flags.contains(&"--time-limit"));
     let flags: Vec<&str> = usual.iter().chain(short).chain(flags).copied().collect();
-    let output = rashomon(workload, &example("maelstrom"), &flags, arguments);
-    let verdict: Value = serde_json::from_slice(&output.stdout)
-        .unwrap_or_else(|_| panic!("no verdict: {}", String::from_utf8_lossy(&output.stderr)));
+    let ended = rashomon(workload, &example("maelstrom"), &flags, arguments);
+    let verdict: Value = ended.json();
     let checkers = verdict["checkers"].as_array().unwrap().iter();
     let anomalies = checkers.flat_map(|checker| checker["anomalies"].as_array().into_iter().flatten());
     let names = anomalies.map(|anomaly| anomaly["name"].as_str().unwrap().to_owned()).collect();
-    (output.status.code(), verdict, names)
+    (ended.code, verdict, names)
 }
 
 /// The program is valid, and with the bug it shows one of these anomalies.
@@ -44,23 +43,23 @@ fn checks(workload: &str, flags: &[&str], program: &str, bug: &str, anomalies: &
     assert!(found.iter().any(|name| anomalies.contains(&name.as_str())), "{found:?}");
 }
 
-#[test]
+#[apply(live_test!)]
 fn echo() {
     checks("echo", &[], "echo", "late", &["wrong-echo"]);
 }
 
-#[test]
+#[apply(live_test!)]
 fn unique_ids() {
     checks("unique-ids", &["--availability", "total"], "unique-ids", "count", &["duplicate-id"]);
 }
 
-#[test]
+#[apply(live_test!)]
 fn a_partition_of_nodes_that_never_talk_to_each_other_is_a_note() {
     let (code, verdict, _) = run("unique-ids", &PARTITIONS, &["unique-ids"]);
     assert_eq!((code, verdict["notes"][0]["kind"].as_str()), (Some(0), Some("idle-fault")), "{verdict:#}");
 }
 
-#[test]
+#[apply(live_test!)]
 fn a_partition_of_one_node_is_not_tested() {
     let flags = [&PARTITIONS[..], &["--node-count", "1", "--time-limit", "0.5"]].concat();
     let (code, verdict, _) = run("unique-ids", &flags, &["unique-ids"]);
@@ -71,14 +70,13 @@ fn a_partition_of_one_node_is_not_tested() {
     );
 }
 
-#[test]
+#[apply(live_test!)]
 fn a_node_receives_the_fields_and_types_that_maelstrom_sends() {
     let flags = ["--node-count", "2", "--rate", "100", "--time-limit", "0.3", "--log-net-recv"];
     for (workload, field, fits) in
         [("echo", "echo", Value::is_string as fn(&Value) -> bool), ("lin-kv", "from", Value::is_u64)]
     {
         let log = rashomon(workload, &example("maelstrom"), &flags, &[workload]).stderr;
-        let log = String::from_utf8(log).unwrap();
         let received = log.lines().filter_map(|line| line.split_once(" received {"));
         let messages: Vec<Value> = received.map(|(_, rest)| format!("{{{rest}").parse().unwrap()).collect();
         assert!(messages.iter().all(|message| message["id"].is_u64()), "{log}");
@@ -87,7 +85,7 @@ fn a_node_receives_the_fields_and_types_that_maelstrom_sends() {
     }
 }
 
-#[test]
+#[apply(live_test!)]
 fn messages_per_operation_and_stable_latencies_are_shown() {
     let (_, verdict, _) = run("broadcast", &["--latency", "20"], &["broadcast"]);
     let row =
@@ -114,28 +112,28 @@ fn converges(workload: &str, program: &str, bug: &str, anomaly: &str) {
     test_eventual(workload, &format!("{program} {bug}"), flags).ended.exits(1).prints(anomaly);
 }
 
-#[test]
+#[apply(live_test!)]
 fn broadcast() {
     converges("broadcast", "broadcast", "once", "lost-element");
 }
 
-#[test]
+#[apply(live_test!)]
 fn g_set() {
     converges("g-set", "g-set", "replace", "lost-element");
 }
 
-#[test]
+#[apply(live_test!)]
 fn counters() {
     converges("g-counter", "counter", "overwrite", "wrong-sum");
     converges("pn-counter", "counter", "overwrite", "wrong-sum");
 }
 
-#[test]
+#[apply(live_test!)]
 fn lin_kv() {
     checks("lin-kv", &PARTITIONS, "lin-kv", "cache", &["stale-read", "lost-write", "nonlinearizable"]);
 }
 
-#[test]
+#[apply(live_test!)]
 fn transactions() {
     // What shows first depends on which micro-ops of other transactions come between.
     let split = ["internal", "lost-update", "G0", "G1b", "G1c", "G-single", "G2-item", "cyclic-commit-order"];
@@ -143,12 +141,12 @@ fn transactions() {
     checks("txn-rw-register", &[], "txn", "split", &split);
 }
 
-#[test]
+#[apply(live_test!)]
 fn kafka() {
     checks("kafka", &[], "kafka", "alone", &["inconsistent-offsets"]);
 }
 
-#[test]
+#[apply(live_test!)]
 fn every_fault_works_on_links_and_processes() {
     let kinds = "partition,isolate,delay,jitter,loss,duplicate,reorder,corrupt,bandwidth,kill,pause,restart";
     let flags = format!("--time-limit 8s --nemesis {kinds} --nemesis-interval 400ms --full-length");
@@ -160,7 +158,7 @@ fn every_fault_works_on_links_and_processes() {
     assert!(took_effect > 8, "{verdict:#}");
 }
 
-#[test]
+#[apply(live_test!)]
 fn a_low_availability_is_invalid() {
     let flags =
         ["--node-count", "2", "--nemesis", "isolate", "--nemesis-interval", "1", "--availability", "total"];
@@ -168,7 +166,7 @@ fn a_low_availability_is_invalid() {
     assert_eq!((code, &anomalies[..]), (Some(1), &["low-availability".to_owned()][..]), "{verdict:#}");
 }
 
-#[test]
+#[apply(live_test!)]
 fn a_run_ends_when_every_node_has_crashed() {
     let (code, verdict, _) = run("echo", &["--node-count", "2", "--time-limit", "3600"], &["echo", "crash"]);
     assert_eq!((code, verdict["ended"].as_str()), (Some(1), Some("crashed")));
@@ -177,7 +175,7 @@ fn a_run_ends_when_every_node_has_crashed() {
     assert!(checks.contains("this program has the bug `crash`"), "{checks}");
 }
 
-#[test]
+#[apply(live_test!)]
 fn what_is_no_message_is_reported() {
     let (code, verdict, _) = run("echo", &["--node-count", "1"], &["echo", "chatter"]);
     let checks = verdict["checkers"].to_string();
@@ -187,11 +185,11 @@ fn what_is_no_message_is_reported() {
 
 /// Runs something that cannot work, and returns the exit code and the error.
 fn error(workload: &str, bin: &str, flags: &[&str], arguments: &[&str]) -> (Option<i32>, String) {
-    let output = rashomon(workload, Path::new(bin), flags, arguments);
-    (output.status.code(), String::from_utf8(output.stderr).unwrap())
+    let ended = rashomon(workload, Path::new(bin), flags, arguments);
+    (ended.code, ended.stderr)
 }
 
-#[test]
+#[apply(live_test!)]
 fn a_program_that_does_not_start_is_reported_with_its_last_lines() {
     let (code, text) = error("echo", "/bin/sh", &[], &["-c", "echo no disk >&2; exit 3"]);
     assert!(code == Some(254) && text.contains("exited with status 3"), "{text}");
@@ -200,7 +198,7 @@ fn a_program_that_does_not_start_is_reported_with_its_last_lines() {
     assert!(code == Some(254) && text.contains("this is not JSON") && text.contains("`Hello`"), "{text}");
 }
 
-#[test]
+#[apply(live_test!)]
 fn a_reply_beyond_our_limits_makes_the_verdict_unknown() {
     let dest = r#"$(echo "$line" | grep -o '"c[0-9]*"' | tr -d '"')"#;
     let reply = |fields: &str| {
@@ -208,12 +206,11 @@ fn a_reply_beyond_our_limits_makes_the_verdict_unknown() {
     };
     let deep = format!(r#""type":"echo_ok","in_reply_to":1,"echo":{}{}"#, "[".repeat(200), "]".repeat(200));
     let script = [&reply(r#""type":"init_ok","in_reply_to":1"#), &reply(&deep), "cat >&2"].join("; ");
-    let output = rashomon("echo", Path::new("/bin/sh"), &["--node-count", "1"], &["-c", &script]);
-    let verdict = String::from_utf8(output.stdout).unwrap();
-    assert!(output.status.code() == Some(2) && verdict.contains("128 levels of JSON"), "{verdict}");
+    let ended = rashomon("echo", Path::new("/bin/sh"), &["--node-count", "1"], &["-c", &script]);
+    ended.exits(2).prints("128 levels of JSON");
 }
 
-#[test]
+#[apply(live_test!)]
 fn wrong_flags_are_refused_with_the_reason() {
     for (workload, bin, flags, reason) in [
         ("echo", "/no/program", &[][..], "--bin /no/program: there is no such file"),
@@ -251,7 +248,7 @@ fn latest(folder: &TempDir, file: &str) -> String {
     fs::read_to_string(folder.path().join("runs/latest").join(file)).unwrap()
 }
 
-#[test]
+#[apply(live_test!)]
 fn an_executable_is_a_system_whose_runs_can_be_replayed() {
     let folder = class(&[("kv", "lin-kv cache")]);
     let (code, text) = in_folder(&folder, "test kv -w lin-kv -t 3s --rate 200 --nemesis none");
@@ -261,7 +258,7 @@ fn an_executable_is_a_system_whose_runs_can_be_replayed() {
     assert_eq!(code, Some(1), "{text}");
 }
 
-#[test]
+#[apply(live_test!)]
 fn a_system_file_gives_each_node_a_folder_and_may_ask_for_crashes() {
     let folder = class(&[("ids", "unique-ids")]);
     let file = "name = 'ids'\nworkloads = ['unique-ids']\nclient.maelstrom = {}\n\
@@ -274,7 +271,7 @@ fn a_system_file_gives_each_node_a_folder_and_may_ask_for_crashes() {
     }
 }
 
-#[test]
+#[apply(live_test!)]
 fn messages_are_duplicated_only_if_the_user_names_that_fault() {
     let folder = class(&[("ids", "unique-ids")]);
     for (faults, has_duplicates) in [("all", false), ("all,duplicate", true)] {
@@ -286,7 +283,7 @@ fn messages_are_duplicated_only_if_the_user_names_that_fault() {
     }
 }
 
-#[test]
+#[apply(live_test!)]
 fn a_fault_waits_for_a_type_of_message_and_the_trace_has_its_fields() {
     let folder = class(&[("gossip", "broadcast")]);
     let plan = "version = 1\nworkload = 'broadcast'\ntime-limit = '3s'\nrate = 50\n[[nemesis.script]]\n\
@@ -298,7 +295,7 @@ fn a_fault_waits_for_a_type_of_message_and_the_trace_has_its_fields() {
     assert!(latest(&folder, "trace.jsonl").contains(r#"\"type\":\"spread\""#));
 }
 
-#[test]
+#[apply(live_test!)]
 fn each_program_of_a_class_gets_a_row() {
     let folder = class(&[("good", "lin-kv"), ("Müller", "lin-kv cache"), ("broken", "no-such-program")]);
     fs::write(folder.path().join("plain"), "").unwrap();

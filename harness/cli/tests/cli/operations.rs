@@ -5,8 +5,10 @@ use std::io::{BufRead, BufReader};
 use std::path::Path;
 use std::process::{Child, Command, Stdio};
 
+use macro_rules_attribute::apply;
 use serde_json::{Value, json};
 
+use crate::live_test;
 use crate::support::store::{self, folder};
 use crate::support::{Ended, command, example, run};
 
@@ -47,7 +49,7 @@ impl Drop for Background {
     }
 }
 
-#[test]
+#[apply(live_test!)]
 fn exec_has_the_environment_of_a_node_and_returns_the_exit_code() {
     let folder = folder("nodes = 3\nnode.env.GREETING = 'hello from {node}'", &plan("5m", &[drain()]));
     let _test = Background::until(&mut command(&folder, TEST), "drain");
@@ -57,7 +59,7 @@ fn exec_has_the_environment_of_a_node_and_returns_the_exit_code() {
     run(&folder, "exec n4 -- true").exits(254);
 }
 
-#[test]
+#[apply(live_test!)]
 fn heal_ends_the_fault_that_a_killed_test_left_on_a_host() {
     let [_, high, middle, low] = std::process::id().to_be_bytes();
     let ip = format!("127.{}.{middle}.{low}", high + 128);
@@ -80,7 +82,7 @@ fn heal_ends_the_fault_that_a_killed_test_left_on_a_host() {
     assert!(!drained.exists());
 }
 
-#[test]
+#[apply(live_test!)]
 fn a_custom_fault_must_start_and_heal() {
     let plan = plan("2s", &[drain()]);
     store::run(command(&folder("", &plan), TEST).arg("-v")).ended.exits(0).prints("503: drained");
@@ -93,7 +95,7 @@ fn a_custom_fault_must_start_and_heal() {
     }
 }
 
-#[test]
+#[apply(live_test!)]
 fn a_system_need_not_recover_from_a_fault_whose_heal_has_failed() {
     let folder =
         folder("recovery-timeout = '2s'\n[faults.drain]\ntimeout = '1s'\nheal = 'false'", &plan("2s", &[]));
@@ -103,7 +105,7 @@ fn a_system_need_not_recover_from_a_fault_whose_heal_has_failed() {
     assert_eq!(outcome.verdicts[0]["tolerated_failures"][0]["tolerance"], "failed-heal");
 }
 
-#[test]
+#[apply(live_test!)]
 fn an_interruption_gives_no_effect_to_a_command_that_fails_by_itself() {
     let file = "faults.drain.start = \"sh -c 'test ! -e tried || sleep 9; touch tried; exit 3'\"";
     let drain = |at| json!({"at": at, "for": "100ms", "do": {"fault": "custom", "name": "drain"}});
@@ -112,7 +114,7 @@ fn an_interruption_gives_no_effect_to_a_command_that_fails_by_itself() {
     store::run(&mut command(&folder, TEST)).ended.exits(2).prints("its `start` failed");
 }
 
-#[test]
+#[apply(live_test!)]
 fn clients_verify_the_name_in_a_certificate() {
     let test_with = |name: &str| {
         let file = format!(

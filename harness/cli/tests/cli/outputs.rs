@@ -5,8 +5,10 @@ use std::path::Path;
 use std::process::{Command, Stdio};
 use std::time::Duration;
 
+use macro_rules_attribute::apply;
 use tempfile::TempDir;
 
+use crate::live_test;
 use crate::support::{command, run, wait};
 
 const SIM: &str = "sim echo --time-limit 300ms --rate 20 --nemesis none --seed 1";
@@ -53,7 +55,7 @@ fn a_file_of_the_user_in_the_folder_of_results_is_refused_before_the_run() {
     }
 }
 
-#[test]
+#[apply(live_test!)]
 fn no_output_replaces_an_input_or_another_kind_of_file() {
     let folder = folder_with(&[("a.edn", HISTORY), ("b.edn", HISTORY), ("page.html", "<p>mine")]);
     std::os::unix::fs::symlink("a.edn", folder.path().join("link.xml")).unwrap();
@@ -109,7 +111,7 @@ fn histories_with_similar_or_long_paths_get_a_report_each() {
     assert_eq!(fs::read_dir(folder.path().join("pages")).unwrap().count(), 3);
 }
 
-#[test]
+#[apply(live_test!)]
 fn every_failure_replaces_the_green_results_of_an_earlier_command() {
     let no_start = "name = 'x'\nnodes = 1\nworkloads = ['read-write']\n\
                     node = { command = 'cat log', ready = 'tcp://{ip}:8000' }\n\
@@ -160,7 +162,7 @@ fn a_misspelled_flag_shows_in_the_index_that_its_command_would_have_written() {
     }
 }
 
-#[test]
+#[apply(live_test!)]
 fn a_killed_command_leaves_no_green_file() {
     let folder = folder_with(&[]);
     run(&folder, &format!("{SIM} --junit junit.xml")).exits(0);
@@ -178,7 +180,7 @@ fn a_killed_command_leaves_no_green_file() {
     assert!(read(&folder, "runs/index.html").contains("`test echo` has not finished"));
 }
 
-#[test]
+#[apply(live_test!)]
 fn a_run_counts_once_however_it_is_named_or_copied() {
     let folder = folder_with(&[]);
     run(&folder, "test echo --nodes 1 --time-limit 200ms --nemesis none --seeds 2").exits(0);

@@ -5,8 +5,10 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::time::{Duration, Instant};
 
+use macro_rules_attribute::apply;
 use tempfile::TempDir;
 
+use crate::live_test;
 use crate::support::{command, example, feed_command, store, wait};
 
 const ODD: &str = "my pröject's $HOME: a,b";
@@ -88,7 +90,7 @@ fn await_condition(what: &str, mut holds: impl FnMut() -> bool) {
     }
 }
 
-#[test]
+#[apply(live_test!)]
 fn commands_and_templates_need_no_quotes() {
     let project = Project::new();
     let arguments = format!("test {TEST} --workload custom --nemesis drain --nemesis-interval 300ms");
@@ -97,7 +99,7 @@ fn commands_and_templates_need_no_quotes() {
     assert!(!project.has_links());
 }
 
-#[test]
+#[apply(live_test!)]
 fn exec_gets_plain_paths_and_a_killed_run_leaves_no_links() {
     let project = Project::new();
     let mut shell = project.with_system("shell --fabric loopback").spawn().unwrap();
@@ -109,7 +111,7 @@ fn exec_gets_plain_paths_and_a_killed_run_leaves_no_links() {
     await_condition("the links disappear", || !project.has_links());
 }
 
-#[test]
+#[apply(live_test!)]
 fn a_fault_on_a_host_is_healed_after_the_links_of_its_run_are_gone() {
     let project = Project::new();
     let node = "hosts = ['127.0.0.1']\nready = { command = 'true' }";
@@ -135,7 +137,7 @@ fn a_fault_on_a_host_is_healed_after_the_links_of_its_run_are_gone() {
     assert!(!broken.exists() && !project.has_links());
 }
 
-#[test]
+#[apply(live_test!)]
 fn a_run_is_refused_if_no_link_can_be_made() {
     let project = Project::new();
     fs::remove_dir(project.temporary()).unwrap();

@@ -5,6 +5,9 @@ use std::os::unix::fs::PermissionsExt;
 use std::path::Path;
 use std::process::Command;
 
+use macro_rules_attribute::apply;
+
+use crate::live_test;
 use crate::support::{Ended, command, store, wait};
 
 const SECRET: &str = "correct-horse";
@@ -42,7 +45,7 @@ fn project() -> tempfile::TempDir {
     project
 }
 
-#[test]
+#[apply(live_test!)]
 fn a_system_file_in_utf16_is_copied_without_its_secrets() {
     let plan = r#"{"version": 1, "time-limit": "300ms", "rate": 100, "concurrency": 1,
         "fabric": "loopback", "nemesis": {"kinds": []}}"#;
@@ -56,7 +59,7 @@ fn a_system_file_in_utf16_is_copied_without_its_secrets() {
     assert_eq!(copy, text.replace(SECRET, "{env.RASHOMON_PASSWORD}"));
 }
 
-#[test]
+#[apply(live_test!)]
 fn a_copied_run_replays_and_shrinks_without_the_original_files() {
     let (project, elsewhere) = (project(), tempfile::tempdir().unwrap());
     let (there, here) = (project.path(), elsewhere.path());
@@ -99,7 +102,7 @@ fn a_copied_run_replays_and_shrinks_without_the_original_files() {
     assert_eq!(leaks.status.code(), Some(1), "{leaks:?}");
 }
 
-#[test]
+#[apply(live_test!)]
 fn only_the_copy_has_the_users_files_and_an_upload_replays_with_a_checkout() {
     let (project, elsewhere) = (project(), tempfile::tempdir().unwrap());
     let (there, here) = (project.path(), elsewhere.path());

@@ -3,8 +3,10 @@
 use std::path::Path;
 use std::process::Stdio;
 
+use macro_rules_attribute::apply;
 use serde_json::Value;
 
+use crate::live_test;
 use crate::support::{Ended, command, interrupt, run};
 
 /// Runs a command that must end with this exit code.
@@ -16,7 +18,7 @@ fn read(folder: &Path, file: &str) -> String {
     std::fs::read_to_string(folder.join(file)).unwrap_or_else(|error| panic!("{file}: {error}"))
 }
 
-#[test]
+#[apply(live_test!)]
 fn shards_run_each_seed_once_and_are_merged() {
     let folder = tempfile::tempdir().unwrap();
     let folder = folder.path();
@@ -47,7 +49,7 @@ fn shards_run_each_seed_once_and_are_merged() {
     expect(folder, 254, "merge shards/1 --out incomplete");
 }
 
-#[test]
+#[apply(live_test!)]
 fn each_command_writes_junit_and_summary_also_when_all_is_valid() {
     let folder = tempfile::tempdir().unwrap();
     let folder = folder.path();
@@ -89,7 +91,7 @@ fn the_index_lists_the_runs_of_several_commands_at_once() {
     }
 }
 
-#[test]
+#[apply(live_test!)]
 fn the_command_for_a_replay_names_the_run_that_was_replayed() {
     let folder = tempfile::tempdir().unwrap();
     let folder = folder.path();

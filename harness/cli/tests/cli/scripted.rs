@@ -2,6 +2,7 @@
 
 use std::process::Command;
 
+use macro_rules_attribute::apply;
 use tempfile::TempDir;
 
 const BASE: &str = r#"
@@ -50,7 +51,7 @@ impl Project {
     }
 }
 
-#[test]
+#[apply(live_test!)]
 fn a_store_that_keeps_only_the_write_of_the_rehearsal_is_not_durable() {
     let echo = r#"[ -n "$kept" ] || kept=$(echo "$line" | sed -nE 's/.*"append",([0-9]+),([0-9]+).*/s|"r",\1,null|"r",\1,[\2]|/p')
         txn=${line#*\"txn\":}; reply="\"type\":\"txn_ok\",\"txn\":${txn%%]]*}]]"
@@ -60,7 +61,7 @@ fn a_store_that_keeps_only_the_write_of_the_rehearsal_is_not_durable() {
     assert!(code == Some(1) && output.contains("every node lacks it"), "{output}");
 }
 
-#[test]
+#[apply(live_test!)]
 fn only_a_mismatch_counts_as_a_refused_write() {
     for (error, is_healthy) in [(22, true), (14, false)] {
         let answer = format!(
@@ -73,7 +74,7 @@ fn only_a_mismatch_counts_as_a_refused_write() {
     }
 }
 
-#[test]
+#[apply(live_test!)]
 fn rules_see_replies_that_contain_a_secret_and_results_do_not() {
     let system = format!("node.env.PASSWORD = '{{env.WORD}}'\n{CUSTOM}model = 'sh model.sh'");
     let project = Project::new(&system, r#"reply='"type":"ok","fruit":"pineapple"'"#);
@@ -86,7 +87,7 @@ fn rules_see_replies_that_contain_a_secret_and_results_do_not() {
     assert_eq!(code, Some(0), "{output}");
 }
 
-#[test]
+#[apply(live_test!)]
 fn no_file_has_a_secret_from_a_result_or_a_flag() {
     let system =
         "workloads = ['unique-ids']\nsettings.own = ''\nnode.env = { KEY = '{env.KEY}', OWN = '{own}' }";

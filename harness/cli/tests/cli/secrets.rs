@@ -4,8 +4,10 @@ use std::fs;
 use std::path::Path;
 use std::process::Command;
 
+use macro_rules_attribute::apply;
 use tempfile::TempDir;
 
+use crate::live_test;
 use crate::support::arguments::words;
 use crate::support::{Ended, command, example, feed_command, store};
 
@@ -52,7 +54,7 @@ fn stored(folder: &TempDir, name: &str) -> String {
     fs::read_to_string(folder.path().join("runs/latest").join(name)).unwrap()
 }
 
-#[test]
+#[apply(live_test!)]
 fn a_password_in_a_command_ends_with_its_word() {
     let words =
         "--password=Hq7&Amp92kLmZ --password=Hq8(Zx81,QwTT --password -Zx82QwTT9k --db-pass $Dl7kq29ZxWm";
@@ -63,7 +65,7 @@ fn a_password_in_a_command_ends_with_its_word() {
     run_without(&["Amp92kLmZ", "Zx81", "Zx82QwTT9k", "Dl7kq29ZxWm"], &mut command(&folder, TEST)).exits(0);
 }
 
-#[test]
+#[apply(live_test!)]
 fn the_password_of_a_url_is_hidden_with_its_raw_delimiters() {
     let url = |word: &str| format!("postgres://ada:Hq7#{word}/Zx?8@1@db/shop");
     let file = format!("settings = {{ password = 'test', a = '', b = '{}' }}", url("InFile"));
@@ -75,7 +77,7 @@ fn the_password_of_a_url_is_hidden_with_its_raw_delimiters() {
     assert!(stored(&folder, "nodes/n1/stderr.log").contains("ada:{env.C.password}@db/shop"));
 }
 
-#[test]
+#[apply(live_test!)]
 fn a_password_in_the_file_is_hidden_and_the_copy_replays_with_its_variable() {
     let file = format!("settings.password = '{PASSWORD}'\nnode.files.conf.text = 'requirepass {PASSWORD}'");
     let folder = folder("echo \"using $1\"; grep -qF \"requirepass $1\" \"$5/conf\" || exit 3", &file);
@@ -88,7 +90,7 @@ fn a_password_in_the_file_is_hidden_and_the_copy_replays_with_its_variable() {
     run_without(&[PASSWORD], replay.env("RASHOMON_PASSWORD", PASSWORD)).exits(0);
 }
 
-#[test]
+#[apply(live_test!)]
 fn a_setting_is_stored_as_a_variable_that_a_replay_asks_for() {
     let folder = folder("echo \"using $1\"; test \"$1\" != unused", "settings.password = 'unused'");
     let outputs = "--junit runs/junit.xml --summary runs/summary.md";
@@ -103,7 +105,7 @@ fn a_setting_is_stored_as_a_variable_that_a_replay_asks_for() {
     run_without(&[PASSWORD], replay.env("RASHOMON_SET_PASSWORD", PASSWORD)).exits(0);
 }
 
-#[test]
+#[apply(live_test!)]
 fn a_crash_shows_no_variable_no_encoding_of_one_and_no_header() {
     let script = r#"(sleep 0.1
         echo "panic: $1 $DEPLOY_TOKEN $(printf "app:$1" | base64) ${CACHE#*//}"
@@ -121,7 +123,7 @@ fn a_crash_shows_no_variable_no_encoding_of_one_and_no_header() {
     assert!(log.contains("Bearer REDACTED, 4096 /tmp/ssh-4eC39HqLyj/agent"), "{log}");
 }
 
-#[test]
+#[apply(live_test!)]
 fn a_secret_that_is_also_a_name_a_key_or_a_value_changes_no_verdict() {
     let folder = folder("echo \"a $1 for store\"", "settings.password = 'test'\nnode.env.TOKEN = 'store'");
     let mut test = command(&folder, TEST);
@@ -136,7 +138,7 @@ fn a_secret_that_is_also_a_name_a_key_or_a_value_changes_no_verdict() {
     store::run(&mut command(&folder, "test --replay runs/latest")).ended.exits(0);
 }
 
-#[test]
+#[apply(live_test!)]
 fn an_inherited_value_is_hidden_without_a_secret_name_unless_the_file_has_it() {
     let script = "echo \"$GH_PAT $HOOK $CLUSTER $STAGE\"";
     let folder = folder(script, "settings.password = 'test'\nnode.env.ID = 'cluster-8y3m1r5t0w'");
@@ -155,7 +157,7 @@ fn an_inherited_value_is_hidden_without_a_secret_name_unless_the_file_has_it() {
     feed_command(&mut command(&folder, "check runs/latest"), "").exits(0);
 }
 
-#[test]
+#[apply(live_test!)]
 fn a_node_is_ready_by_a_line_that_has_a_secret_or_no_end() {
     for (line, pattern) in [("echo \"open /?token=$(cat own)\"", "token=[0-9a-f]{12}"), ("printf up", "^up")]
     {
@@ -166,14 +168,14 @@ fn a_node_is_ready_by_a_line_that_has_a_secret_or_no_end() {
     }
 }
 
-#[test]
+#[apply(live_test!)]
 fn a_script_with_a_key_is_not_copied() {
     let folder = folder(&format!("API_KEY={TOKEN}\necho \"using $API_KEY\""), "settings.password = 'test'");
     run_without(&[TOKEN], &mut command(&folder, TEST)).exits(0);
     assert!(stored(&folder, "system.json").contains(r#""start.sh": "contains a secret""#));
 }
 
-#[test]
+#[apply(live_test!)]
 fn a_comparison_a_shell_and_a_program_for_maelstrom_show_no_secret() {
     let folder = folder("echo \"using $1\"", "settings.password = 'test'");
     let flags = "--fabric loopback --nemesis none --steady-time 300ms --rate 50";
@@ -195,7 +197,7 @@ fn a_comparison_a_shell_and_a_program_for_maelstrom_show_no_secret() {
     assert!(stored(&folder, "nodes/n1/stderr.log").contains("--token {env.RASHOMON_"));
 }
 
-#[test]
+#[apply(live_test!)]
 fn a_usage_error_quotes_no_secret() {
     let folder = folder("", "settings.password = 'test'");
     for flags in

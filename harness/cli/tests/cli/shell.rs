@@ -3,8 +3,10 @@
 use std::fs;
 use std::io::{BufRead, BufReader, Write};
 
+use macro_rules_attribute::apply;
 use serde_json::Value;
 
+use crate::live_test;
 use crate::support::{Ended, command, feed, interrupt, store};
 
 /// The old leader resigns only after the long election timeout, so the read has seconds to reach it.
@@ -16,7 +18,7 @@ fn shell(arguments: &str, script: &str) -> Ended {
     feed(tempfile::tempdir().unwrap(), arguments, script)
 }
 
-#[test]
+#[apply(live_test!)]
 fn a_script_shows_a_stale_read_and_the_report_says_what_the_bug_is() {
     let folder = tempfile::tempdir().unwrap();
     // The new leader may be elected just when the old one resigns.
@@ -37,12 +39,12 @@ fn a_script_shows_a_stale_read_and_the_report_says_what_the_bug_is() {
     assert!(!report.contains("raft.md"), "the report names no path of this machine");
 }
 
-#[test]
+#[apply(live_test!)]
 fn the_same_script_is_valid_without_the_bug() {
     shell(RAFT, STALE_READ).exits(0).prints("> read x @target\nfail: ");
 }
 
-#[test]
+#[apply(live_test!)]
 fn a_script_with_errors_exits_254_and_is_not_valid() {
     let script = "ecoh 1\necho\necho 1 @n2\necho \"\nkill n7\nwipe\nsleep 1\nheal 4\nrestart bogus=1\nhelp\necho 5 until 5\n";
     let mut ended = shell("shell echo", script).exits(254).prints("UNKNOWN");
@@ -58,13 +60,13 @@ fn a_script_with_errors_exits_254_and_is_not_valid() {
     }
 }
 
-#[test]
+#[apply(live_test!)]
 fn a_shell_without_a_request_proves_nothing() {
     shell("shell echo", "status\nquit\necho 1\n").exits(2).prints("no request of the shell succeeded");
     shell("shell echo --rate 5", "").exits(254).logs("`shell` cannot use --rate");
 }
 
-#[test]
+#[apply(live_test!)]
 fn ctrl_c_ends_a_script_with_a_verdict() {
     let folder = tempfile::tempdir().unwrap();
     let mut child = command(&folder, "shell echo").spawn().unwrap();
@@ -73,7 +75,7 @@ fn ctrl_c_ends_a_script_with_a_verdict() {
     interrupt(child).exits(2).prints("interrupted");
 }
 
-#[test]
+#[apply(live_test!)]
 fn a_program_starts_empty_and_the_final_reads_cover_the_typed_keys() {
     let folder = store::folder("nodes = 1", "");
     let script = "read 7 until null\nwrite 7 3 until ok\nrestart n1\nread 7 until 3\n";

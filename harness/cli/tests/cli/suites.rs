@@ -4,8 +4,10 @@ use std::fs;
 use std::io::{BufRead, BufReader};
 use std::path::Path;
 
+use macro_rules_attribute::apply;
 use serde_json::Value;
 
+use crate::live_test;
 use crate::support::{command, interrupt, run, store};
 
 /// Flags for short simulations.
@@ -44,7 +46,7 @@ fn a_family_skips_the_systems_without_the_workload_and_expects_redlock_to_fail()
         .prints("redlock fails by design, but none of its anomalies appeared");
 }
 
-#[test]
+#[apply(live_test!)]
 fn a_named_system_is_never_skipped_and_one_must_be_left() {
     let folder = tempfile::tempdir().unwrap();
     for (arguments, error) in [
@@ -100,7 +102,7 @@ fn a_system_that_cannot_start_does_not_stop_the_others() {
     }
 }
 
-#[test]
+#[apply(live_test!)]
 fn ctrl_c_keeps_the_finished_runs() {
     let folder = tempfile::tempdir().unwrap();
     let test = "test echo lock --seeds 1000 --nemesis none --time-limit 300ms --jobs 1 --json";
@@ -113,7 +115,7 @@ fn ctrl_c_keeps_the_finished_runs() {
     assert!(read(&folder, "runs/index.html").contains("cases did not run"));
 }
 
-#[test]
+#[apply(live_test!)]
 fn ctrl_c_before_the_end_of_a_budget_gives_no_verdict() {
     let folder = tempfile::tempdir().unwrap();
     let test = "test echo --budget 1m --nemesis none --time-limit 300ms --jobs 1 --seed 0 --json";
@@ -201,7 +203,7 @@ fn an_expected_failure_is_the_same_finding_as_that_of_the_system_alone() {
         .prints("still there: ");
 }
 
-#[test]
+#[apply(live_test!)]
 fn a_system_keeps_its_baseline_if_another_file_has_its_name() {
     let folder = store::folder("", "");
     fs::write(folder.path().join("twin.toml"), read(&folder, "store.toml")).unwrap();
@@ -215,7 +217,7 @@ fn a_system_keeps_its_baseline_if_another_file_has_its_name() {
     assert_eq!(missing("twin.toml --baseline two"), "[]");
 }
 
-#[test]
+#[apply(live_test!)]
 fn a_program_that_is_not_installed_does_not_stop_the_others() {
     let folder = store::folder("node.command = 'no-such-program'", "");
     for (verb, length) in
@@ -230,7 +232,7 @@ fn a_program_that_is_not_installed_does_not_stop_the_others() {
     run(&folder, "test wrong.toml echo").exits(254);
 }
 
-#[test]
+#[apply(live_test!)]
 fn a_suite_that_was_killed_never_looks_valid() {
     let folder = tempfile::tempdir().unwrap();
     let test = "test echo lock --seeds 1000 --nemesis none --time-limit 300ms --jobs 1 --junit junit.xml";

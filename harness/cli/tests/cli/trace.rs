@@ -3,9 +3,11 @@
 use std::fs;
 use std::time::Duration;
 
+use macro_rules_attribute::apply;
 use serde_json::{Value, json};
 use tempfile::TempDir;
 
+use crate::live_test;
 use crate::support::{command, feed, run, store};
 
 /// The complete lines of the latest trace.
@@ -34,7 +36,7 @@ fn with_plan(point: &Value) -> TempDir {
     folder
 }
 
-#[test]
+#[apply(live_test!)]
 fn exactly_one_commit_gets_out_in_both_worlds() {
     for verb in ["sim", "test"] {
         let folder = with_plan(&json!({"request": "commit", "skip": 1}));
@@ -59,7 +61,7 @@ fn a_wrong_point_is_explained() {
     sim(json!({"reply-to": "commit"})).exits(254).logs("is a `request`");
 }
 
-#[test]
+#[apply(live_test!)]
 fn the_shell_shows_a_participant_that_waits_with_its_lock() {
     let guide = include_str!("../../../../docs/guide/shell.md");
     let script = guide.split("`blocked.txt`\n\n```text\n").nth(1).unwrap().split("```").next().unwrap();
@@ -73,7 +75,7 @@ fn the_shell_shows_a_participant_that_waits_with_its_lock() {
     assert_eq!(count("exclusive:"), 1, "{}", ended.stdout);
 }
 
-#[test]
+#[apply(live_test!)]
 fn a_killed_harness_leaves_a_trace_for_the_report() {
     let folder = tempfile::tempdir().unwrap();
     let mut harness =
@@ -96,7 +98,7 @@ fn a_killed_harness_leaves_a_trace_for_the_report() {
     assert!(page.len() > report().len() + 500);
 }
 
-#[test]
+#[apply(live_test!)]
 fn the_trace_of_a_program_has_no_payloads() {
     let folder = store::folder("nodes = 1", "");
     feed(&folder, "shell store.toml", "write payload 3 until ok\nrestart n1\nread payload until 3\n")

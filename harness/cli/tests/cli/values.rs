@@ -3,8 +3,10 @@
 use std::collections::BTreeSet;
 use std::path::Path;
 
+use macro_rules_attribute::apply;
 use serde_json::Value;
 
+use crate::live_test;
 use crate::support::store::{self, Outcome};
 
 const PLAN: &str =
@@ -15,7 +17,7 @@ fn run(folder: &Path, words: &str) -> Outcome {
     store::run(&mut crate::support::command(folder, words))
 }
 
-#[test]
+#[apply(live_test!)]
 fn a_drawn_size_shows_damage_and_is_repeated_unless_it_is_set() {
     let file = "client.value-size = '{size}'\nsettings.size = 'none'\nexplore.settings.size = ['200..900']";
     let folder = store::folder(&format!("{PLAIN_TEXT}{file}"), PLAN);
@@ -37,7 +39,7 @@ fn a_drawn_size_shows_damage_and_is_repeated_unless_it_is_set() {
     assert!(lengths.last() > Some(&3), "{lengths:?}");
 }
 
-#[test]
+#[apply(live_test!)]
 fn wrong_sizes_and_lists_are_refused_with_their_line() {
     for (file, reason) in [
         ("client.value-size = '9..1'", "a range of sizes"),

@@ -3,6 +3,9 @@
 use std::fs;
 use std::process::Command;
 
+use macro_rules_attribute::apply;
+
+use crate::live_test;
 use crate::support::run;
 
 fn assert_counts(command: &str) {
@@ -20,19 +23,19 @@ fn assert_counts(command: &str) {
     assert_eq!(counts, String::from_utf8(expected).unwrap());
 }
 
-#[test]
+#[apply(live_test!)]
 fn mapreduce_counts_words() {
     assert_counts("sim mapreduce --no-trace");
     assert_counts("test mapreduce");
 }
 
-#[test]
+#[apply(live_test!)]
 fn spark_counts_words() {
     assert_counts("sim spark --no-trace");
     assert_counts("test spark");
 }
 
-#[test]
+#[apply(live_test!)]
 fn a_bad_input_is_refused_with_its_reason() {
     let folder = tempfile::tempdir().unwrap();
     for (name, bytes) in

@@ -2,8 +2,10 @@
 
 use std::fs;
 
+use macro_rules_attribute::apply;
 use serde_json::{Value, json};
 
+use crate::live_test;
 use crate::support::{command, run, store};
 
 const TEST: &str = "test store.toml --nemesis none --time-limit 500ms --seed 1";
@@ -16,7 +18,7 @@ fn of_cases(suite: &Value, field: &str) -> Value {
     store::list(&suite["cases"]).map(|case| case[field].clone()).collect()
 }
 
-#[test]
+#[apply(live_test!)]
 fn a_violation_of_any_listed_workload_decides_and_is_the_latest_run() {
     for (list, verdicts) in
         [(["read-write", "custom"], ["valid", "invalid"]), (["custom", "read-write"], ["invalid", "valid"])]
@@ -31,7 +33,7 @@ fn a_violation_of_any_listed_workload_decides_and_is_the_latest_run() {
     }
 }
 
-#[test]
+#[apply(live_test!)]
 fn a_chosen_workload_runs_alone_and_an_inherited_list_names_what_is_left() {
     let notes = |overrides: &str, flags: &str| {
         let folder = store::folder(&format!("{overrides}\n{LOSES_STORES}"), "");
@@ -44,7 +46,7 @@ fn a_chosen_workload_runs_alone_and_an_inherited_list_names_what_is_left() {
     assert!(notes("", "").contains("workloads not tested: custom."));
 }
 
-#[test]
+#[apply(live_test!)]
 fn an_option_goes_to_the_workloads_that_have_it() {
     let folder = store::folder(BOTH, "");
     let mut test = command(&folder, &format!("{TEST} --json --set workload.keys=2"));
@@ -58,7 +60,7 @@ fn an_option_goes_to_the_workloads_that_have_it() {
         .logs("unknown option `read-only`");
 }
 
-#[test]
+#[apply(live_test!)]
 fn shards_divide_the_workloads_and_are_merged() {
     let folder = store::folder(&format!("{BOTH}\n{LOSES_STORES}"), "");
     for shard in [1, 2] {
@@ -69,7 +71,7 @@ fn shards_divide_the_workloads_and_are_merged() {
     assert_eq!(suite["problems"], json!([]));
 }
 
-#[test]
+#[apply(live_test!)]
 fn the_budget_must_have_time_for_each_workload() {
     let folder = store::folder(BOTH, "");
     run(&folder, &format!("{TEST} --budget 6s")).exits(254).logs("for each of 2 workloads");

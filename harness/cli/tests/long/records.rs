@@ -2,6 +2,9 @@
 
 use std::process::Command;
 
+use macro_rules_attribute::apply;
+
+use crate::live_test;
 use crate::support::{Ended, command, example, store};
 
 const FILE: &str = r#"
@@ -34,19 +37,19 @@ fn test(lines: &str) -> Ended {
     ended
 }
 
-#[test]
+#[apply(live_test!)]
 fn jobs_that_run_again_after_a_restart_are_valid() {
     test("").exits(0);
     test("client.http.fetch.value = false").exits(0).prints("states");
 }
 
-#[test]
+#[apply(live_test!)]
 fn lost_records_and_stuck_jobs_are_invalid() {
     test("settings.behaviour = 'forgets'").exits(1).prints("lost-record");
     test("settings.behaviour = 'stuck'").exits(1).prints("unfinished-job");
 }
 
-#[test]
+#[apply(live_test!)]
 fn reads_from_a_copy_that_has_stopped_following_are_invalid() {
     // With a login, a 404 may also mean that the token has expired, and then counts as an error.
     let lines = "settle = '1s'
@@ -59,14 +62,14 @@ fn reads_from_a_copy_that_has_stopped_following_are_invalid() {
     with("stale-reads").exits(1).prints("stale-answers");
 }
 
-#[test]
+#[apply(live_test!)]
 fn a_selector_that_never_matches_fails_the_rehearsal() {
     test("client.http.create.id = '/key'").exits(254).logs("no `/key` in the reply").logs(r#"{"id":"#);
     test("client.http.fetch.value = '/state'").exits(2).prints("is not an integer");
     test("client.http.fetch.eventually.'/state' = 'ok'").exits(2).prints(r#"is "done" and not "ok""#);
 }
 
-#[test]
+#[apply(live_test!)]
 fn a_constant_401_is_a_wrong_file() {
     test("recovery-timeout = '1m'\nclient.http.create.post = '/create/{value}'")
         .exits(254)

@@ -3,9 +3,11 @@
 use std::collections::BTreeSet;
 use std::fs;
 
+use macro_rules_attribute::apply;
 use serde_json::Value;
 use tempfile::TempDir;
 
+use crate::live_test;
 use crate::support::store::{self, Outcome};
 use crate::support::{command, run};
 
@@ -17,7 +19,7 @@ fn results(outcome: &Outcome) -> Vec<[&str; 2]> {
     trials.map(|trial| ["name", "status"].map(|field| trial[field].as_str().unwrap())).collect()
 }
 
-#[test]
+#[apply(live_test!)]
 fn only_the_selected_trials_run_and_a_stored_plan_repeats_them() {
     let folder = store::folder(FILE, "");
     let outcome = store::run(&mut command(&folder, "test store.toml --only pause --only all"));
@@ -28,7 +30,7 @@ fn only_the_selected_trials_run_and_a_stored_plan_repeats_them() {
     assert_eq!(results(&store::run(&mut command(&folder, "test store.toml --plan plan.json"))), expected);
 }
 
-#[test]
+#[apply(live_test!)]
 fn a_name_that_matches_no_trial_lists_them() {
     let folder = store::folder(FILE, "");
     run(&folder, "test store.toml --only db").exits(254).logs("kill, kill all, pause");
@@ -67,7 +69,7 @@ fn latest_trials(folder: &TempDir) -> Vec<String> {
     trials.into_iter().collect()
 }
 
-#[test]
+#[apply(live_test!)]
 fn a_failure_names_its_trial_and_counts_those_that_did_not_run() {
     let folder = services();
     let ended = store::run(&mut command(&folder, &format!("{NO_RECONNECT} --only db --junit all.xml"))).ended;
@@ -79,7 +81,7 @@ fn a_failure_names_its_trial_and_counts_those_that_did_not_run() {
     assert!(ended.stdout.lines().count() <= 35, "{}", ended.stdout);
 }
 
-#[test]
+#[apply(live_test!)]
 fn a_trial_is_repeated_until_it_fails_and_a_pass_counts_its_tries() {
     let folder = store::folder(FILE, "");
     let test = "test store.toml --only all --seeds 2 --until-failure";
@@ -89,14 +91,14 @@ fn a_trial_is_repeated_until_it_fails_and_a_pass_counts_its_tries() {
     assert!(!ended.stdout.contains("did not run"), "{}", ended.stdout);
 }
 
-#[test]
+#[apply(live_test!)]
 fn keep_going_starts_a_fresh_cluster_after_a_failure() {
     let folder = services();
     store::run(&mut command(&folder, &format!("{NO_RECONNECT} --only db --keep-going"))).ended.exits(1);
     assert_eq!(latest_trials(&folder), ["kill db: failed", "stop db: failed"]);
 }
 
-#[test]
+#[apply(live_test!)]
 fn a_green_test_counts_only_the_services_that_a_request_needs() {
     let folder = services();
     let outcome = store::run(&mut command(&folder, "test store.toml --only stop"));

@@ -14,11 +14,12 @@ mod suite;
 mod support;
 
 use std::process::ExitCode;
-use std::{env, thread};
+use std::thread;
 
 use libtest_mimic::{Arguments, Trial};
 
 use support::machine::{self, DISKS, TUN};
+use support::starvation::{may_skip, skip_if_starved};
 
 macro_rules! needing {
     ($checks:tt: $($test:path,)*) => { [$(trial(stringify!($test), $test, &$checks)),*] };
@@ -90,10 +91,11 @@ fn main() -> ExitCode {
 fn trial(name: &str, test: fn(), checks: &[&str]) -> Trial {
     if let Err(reason) = checks.iter().copied().try_for_each(machine::check) {
         eprintln!("SKIPPED {name}: {reason}");
-        let may_skip = env::var_os("RASHOMON_NO_SKIPS").is_none();
-        return Trial::test(name, || Err(reason.into())).with_ignored_flag(may_skip);
+        return Trial::test(name, || Err(reason.into())).with_ignored_flag(may_skip());
     }
     // A retry is recorded under the name of its thread.
     let thread = thread::Builder::new().name(name.to_owned());
-    Trial::test(name, move || thread.spawn(test)?.join().map_err(|_| "it panicked".into()))
+    Trial::test(name, move || {
+        thread.spawn(move || skip_if_starved(test))?.join().map_err(|_| "it panicked".into())
+    })
 }

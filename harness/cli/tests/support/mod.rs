@@ -4,6 +4,7 @@ pub(crate) mod arguments;
 #[path = "../../../../xtask/src/cases/judge_again.rs"]
 mod judge_again;
 pub(crate) mod machine;
+pub(crate) mod starvation;
 pub(crate) mod store;
 
 use std::io::Write;
@@ -70,7 +71,11 @@ pub(crate) fn wait(child: Child) -> Ended {
     let [stdout, stderr] = [output.stdout, output.stderr].map(|bytes| String::from_utf8(bytes).unwrap());
     // Neither colours nor progress bars where there is no terminal.
     assert!(!stdout.contains('\x1b') && !stderr.contains('\x1b'), "{stdout}{stderr}");
-    Ended { code: output.status.code(), stdout, stderr }
+    let ended = Ended { code: output.status.code(), stdout, stderr };
+    if ended.code != Some(0) && ended.blames_machine() {
+        starvation::record();
+    }
+    ended
 }
 
 /// A command that has ended.
@@ -104,6 +109,12 @@ impl Ended {
 
     pub(crate) fn json<T: serde::de::DeserializeOwned>(&self) -> T {
         serde_json::from_str(&self.stdout).unwrap_or_else(|error| panic!("{error}: {}", self.screen()))
+    }
+
+    /// Whether a verdict in the output, as text or as JSON, says that the machine was too busy.
+    fn blames_machine(&self) -> bool {
+        let text = self.screen().split_whitespace().collect::<Vec<_>>().join(" ");
+        text.contains("the machine was too busy") || text.contains(r#""cause": "starved""#)
     }
 
     pub(crate) fn screen(&self) -> String {

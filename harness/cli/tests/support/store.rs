@@ -9,6 +9,8 @@ use rashomon_core::Cause;
 use serde_json::{Value, json};
 use tempfile::TempDir;
 
+use super::starvation::{self, may_skip};
+
 /// How many times a command may run. The last attempt counts, whatever its outcome.
 const MAX_ATTEMPTS: u32 = 3;
 
@@ -42,9 +44,13 @@ impl Outcome {
 }
 
 /// Runs a command in its folder. A run on a starved machine says nothing about the harness, so it is
-/// repeated.
+/// repeated if its test cannot be skipped.
 pub(crate) fn run(command: &mut Command) -> Outcome {
-    repeat_while(command, "", "starved", Outcome::was_starved)
+    let outcome = repeat_while(command, "", "starved", |outcome| outcome.was_starved() && !may_skip());
+    if outcome.was_starved() {
+        starvation::record();
+    }
+    outcome
 }
 
 /// Runs a command with this standard input, and repeats it if its verdict is valid or unknown. This is for a

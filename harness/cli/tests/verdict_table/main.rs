@@ -7,14 +7,15 @@ mod rows;
 #[path = "../support/mod.rs"]
 mod support;
 
-use std::env;
 use std::process::ExitCode;
+use std::{env, thread};
 
 use libtest_mimic::{Arguments, Trial};
-use rashomon_core::FaultKind;
+use rashomon_core::{FaultKind, panic_message};
 
 use cell::{Cell, Column};
 use rows::ROWS;
+use support::starvation::{may_skip, skip_if_starved};
 
 /// The cells that run without `RASHOMON_WHOLE_TABLE`. They need neither root nor the tun network.
 const SHORT: &[&str] = &[
@@ -79,11 +80,18 @@ fn cells(is_whole: bool) -> Vec<Cell> {
 }
 
 fn trial(cell: Cell, arguments: &Arguments) -> Trial {
-    let Err(reason) = cell.check_machine() else { return Trial::test(cell.name(), move || Ok(cell.run()?)) };
+    let Err(reason) = cell.check_machine() else {
+        // A retry or a skip is reported under the name of its thread.
+        let thread = thread::Builder::new().name(cell.name());
+        return Trial::test(cell.name(), move || {
+            let run = move || skip_if_starved(|| cell.run().unwrap_or_else(|error| panic!("{error}")));
+            thread.spawn(run)?.join().map_err(|panic| panic_message(panic.as_ref()).into())
+        });
+    };
     let message = format!("SKIPPED {}: {reason}", cell.name());
     let trial = Trial::test(cell.name(), || Err(reason.into()));
     if !arguments.is_filtered_out(&trial) {
         eprintln!("{message}");
     }
-    trial.with_ignored_flag(env::var_os("RASHOMON_NO_SKIPS").is_none())
+    trial.with_ignored_flag(may_skip())
 }

@@ -9,12 +9,14 @@ mod shape;
 use std::path::{Path, PathBuf};
 use std::{env, fs};
 
+use macro_rules_attribute::apply;
 use rashomon_core::format::VERSION;
 use rashomon_results::RunFolder;
 use serde_json::{Value, json};
 use tempfile::TempDir;
 use walkdir::WalkDir;
 
+use crate::live_test;
 use crate::support::{Ended, command, example, feed_command, run};
 
 /// The command of the stored suite, whose failed run is shrunk.
@@ -147,7 +149,7 @@ fn a_suite_and_a_comparison_are_baselines() {
 
 /// The copy of the system file is all that is left of the program's test. A busy machine may change the
 /// verdict of a new run, so only its plan counts.
-#[test]
+#[apply(live_test!)]
 fn the_run_of_a_program_is_replayed_and_shrunk() {
     for results in Results::all() {
         let run = results.run_in("program");
@@ -162,7 +164,7 @@ fn the_run_of_a_program_is_replayed_and_shrunk() {
     }
 }
 
-#[test]
+#[apply(live_test!)]
 fn the_results_of_a_later_version_are_refused() {
     let results = Results::of(&VERSION.to_string());
     let (valid, shrunk) = (results.run_in("valid"), results.run_in("suite"));
@@ -183,7 +185,7 @@ fn the_results_of_a_later_version_are_refused() {
     }
 }
 
-#[test]
+#[apply(live_test!)]
 fn a_handwritten_file_with_an_old_spelling_gets_the_new_one() {
     let folder = tempfile::tempdir().unwrap();
     let store = include_str!("../../programs/store/store.toml");

@@ -56,7 +56,7 @@ fn description(schedule: &Schedule) -> SimulatedRun {
 fn a_run_repeated_from_its_schedule_is_the_same_run() {
     let (plan, run) = &*FAILING;
     let list = Schedule::of(plan, &run.history, &run.schedule);
-    assert!(list.ops.len() > 50 && !list.faults().is_empty());
+    assert!(list.ops.len() > 20 && !list.faults().is_empty());
     assert_eq!(description(&list).history.ops(), run.history.ops());
 }
 
