@@ -3,6 +3,8 @@
 use macro_rules_attribute::apply;
 use serde_json::{Value, json};
 
+use crate::live_test;
+
 /// Runs `raft` as a black box with a script. Returns the exit code and the output.
 fn run(verb: &str, script: &Value) -> (Option<i32>, String) {
     let folder = tempfile::tempdir().unwrap();

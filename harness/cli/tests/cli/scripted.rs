@@ -5,6 +5,8 @@ use std::process::Command;
 use macro_rules_attribute::apply;
 use tempfile::TempDir;
 
+use crate::live_test;
+
 const BASE: &str = r#"
 name = "store"
 nodes = 1
