@@ -41,7 +41,8 @@ install_for() {
 record() {
     local begin=$SECONDS result=passed TIMEFORMAT='%0U %0S' user system
     printf '\n=== %s\n' "$1"
-    { time "${@:2}" </dev/null 2>&1 | tee "$CI_FOLDER/$1.log"; } 2>"$CI_FOLDER/$1.time" || result=FAILED
+    # Without a subshell, `time` would also count a job in the background that ends meanwhile.
+    (time "${@:2}" </dev/null 2>&1 | tee "$CI_FOLDER/$1.log") 2>"$CI_FOLDER/$1.time" || result=FAILED
     if [ $result = FAILED ] && [ -n "${is_optional:-}" ] && grep -q '^CANNOT RUN' "$CI_FOLDER/$1.log"; then
         result="NOT RUN"
     fi
@@ -114,7 +115,7 @@ summary() {
     bash .ci/times "$results" "$CI_FOLDER"/*.log
     cat "$results" "$CI_RETRIES"
     # nextest ends its output with the cases that failed, and those that passed only in a later attempt (FLAKY).
-    sed --separate -n '/^CANNOT RUN/p; /^ *Summary \[/,$p' "$CI_FOLDER"/*.log
+    sed --separate -n '/^CANNOT RUN/p; /^SKIPPED/p; /^ *Summary \[/,$p' "$CI_FOLDER"/*.log
     echo "$(grep -c ' passed ' "$results") passed, $(failed | wc -l) failed, $(grep -c ' NOT RUN ' "$results") not run"
     [ -z "$(failed)" ] || exit 1
 }

@@ -9,14 +9,13 @@ use std::time::Duration;
 use serde::{Deserialize, Serialize};
 
 use crate::layers::{Layers, Sourced};
-use crate::{Nemesis, Plan};
+use crate::{Environment, Nemesis, Plan};
 
 /// A scheduled time counts as kept if the real one differs by at most this.
 pub const TIME_TOLERANCE: Duration = Duration::from_millis(100);
 
 /// What decides the clock of each time in a plan.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-#[expect(clippy::struct_excessive_bools, reason = "they are independent of each other")]
 pub struct Clocks {
     /// Whether all times count active time, also those that the user has set.
     pub stretch: bool,
@@ -24,21 +23,24 @@ pub struct Clocks {
     pub is_time_limit_set: bool,
     /// Whether the user has set the interval of random faults.
     pub is_interval_set: bool,
-    /// Whether the faults come with the system, as in the plan of a seeded bug.
-    pub are_faults_built_in: bool,
 }
 
 impl Clocks {
-    pub(crate) fn of(layers: &Layers) -> Clocks {
+    pub(crate) fn of(layers: &Layers, environment: Environment) -> Clocks {
         let Sourced { value: nemesis, origin } = layers.nemesis();
         let has_own_interval =
             origin.is_user() && nemesis.and_then(|nemesis| nemesis.random()?.interval()).is_some();
+        let is_time_limit_set = layers.get(|fields| fields.time_limit).origin.is_user();
+        // Rashomon has chosen all times of such a plan. A simulation has no stalls.
+        let has_built_in_script = matches!(nemesis, Some(Nemesis::Script(_)))
+            && layers.kinds().origin.is_built_into_system()
+            && !is_time_limit_set
+            && environment == Environment::Processes;
         Clocks {
-            stretch: layers.iter().any(|layer| layer.fields.stretch),
-            is_time_limit_set: layers.get(|fields| fields.time_limit).origin.is_user(),
+            stretch: has_built_in_script || layers.iter().any(|layer| layer.fields.stretch),
+            is_time_limit_set,
             is_interval_set: layers.interval().value.is_some()
                 || has_own_interval && layers.kinds().value.is_none(),
-            are_faults_built_in: layers.kinds().origin.is_built_into_system(),
         }
     }
 }
@@ -64,14 +66,12 @@ impl Plan {
     /// Whether the times of faults count active time.
     pub fn stretches_faults(&self) -> bool {
         match &self.nemesis {
+            Nemesis::Script(_) | Nemesis::Recorded(_) => self.clocks.stretch,
             Nemesis::Random(random) if random.adaptive().is_some() => true,
             Nemesis::Random(_) if self.clocks.is_interval_set => self.clocks.stretch,
-            Nemesis::Script(_) | Nemesis::Recorded(_) if !self.clocks.are_faults_built_in => {
-                self.clocks.stretch
-            }
-            // The times that Rashomon chooses let the faults fit into the time limit, so they need the same
+            // The default interval lets each kind of fault fit into the time limit, so it needs the same
             // clock.
-            Nemesis::Random(_) | Nemesis::Script(_) | Nemesis::Recorded(_) => self.stretches_time_limit(),
+            Nemesis::Random(_) => self.stretches_time_limit(),
         }
     }
 }

@@ -43,7 +43,7 @@ pub struct Rules {
     /// The time limit, if the user has set it and the clients should stop there.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) time_limit: Option<Duration>,
-    /// Whether the time limit and the times of the faults count active time.
+    /// Whether the times that the user has set count active time.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub(crate) stretch: bool,
     pub(crate) is_program: bool,
@@ -105,7 +105,7 @@ impl Rules {
             expected_errors: system.declared.expected_errors,
             // The clients of a measured run go on until the system has recovered.
             time_limit: (plan.clocks.is_time_limit_set && plan.measure.is_none()).then_some(plan.time_limit),
-            stretch: plan.stretches_time_limit() && plan.stretches_faults(),
+            stretch: plan.clocks.stretch,
             is_program: system.kind.is_program(),
             speaks_maelstrom: system.declared.speaks_maelstrom,
             is_durable: system.durable,

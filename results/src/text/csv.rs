@@ -2,16 +2,28 @@
 
 use std::io::{self, Write};
 
+use ::csv::{ErrorKind, QuoteStyle, WriterBuilder};
+
 use super::describe;
 
 /// Writes a table, whose first row has the names of the columns.
-pub(crate) fn write(rows: impl Iterator<Item = Vec<String>>, output: impl Write) -> io::Result<()> {
+pub(crate) fn write(mut rows: impl Iterator<Item = Vec<String>>, mut output: impl Write) -> io::Result<()> {
+    write_rows(&mut rows.next().into_iter(), QuoteStyle::Necessary, &mut output)?;
+    // A spreadsheet may also split at semicolons and tabs. Without quotes, a formula could begin after one.
+    write_rows(&mut rows, QuoteStyle::NonNumeric, &mut output)
+}
+
+fn write_rows(
+    rows: &mut dyn Iterator<Item = Vec<String>>,
+    quotes: QuoteStyle,
+    output: &mut dyn Write,
+) -> io::Result<()> {
     // The rows come from stored results, so a row of another length is no reason to fail.
-    let mut writer = ::csv::WriterBuilder::new().flexible(true).from_writer(output);
+    let mut writer = WriterBuilder::new().quote_style(quotes).flexible(true).from_writer(output);
     for row in rows {
         // The kind of an error of the output shows the caller whether a pipe was closed.
         writer.write_record(row).map_err(|error| match error.kind() {
-            ::csv::ErrorKind::Io(cause) => io::Error::new(cause.kind(), error),
+            ErrorKind::Io(cause) => io::Error::new(cause.kind(), error),
             _ => error.into(),
         })?;
     }
@@ -48,7 +60,8 @@ mod tests {
 
     #[test]
     fn a_text_stays_one_cell_and_is_no_formula() {
-        let row = ["a,b", "say \"hi\"", "two\nlines", "=1+1", "-1"].map(whole).to_vec();
-        assert_eq!(to_string([row].into_iter()), "\"a,b\",\"say \"\"hi\"\"\",\"two\nlines\",'=1+1,-1\n");
+        let row = ["a,b", "say \"hi\"", "a;=1+1", "=1+1", "-1"].map(whole).to_vec();
+        let text = to_string([head(&["name"]), row].into_iter());
+        assert_eq!(text, concat!("name\n", r#""a,b","say ""hi""","a;=1+1","'=1+1",-1"#, "\n"));
     }
 }

@@ -83,7 +83,7 @@ pub(super) fn dependents(task: &Task<'_>, pull_secrets: &Value) -> Vec<Value> {
 }
 
 pub(super) fn job(task: &Task<'_>) -> Value {
-    // A verdict is no reason to start a pod again. 255 is no verdict: containerd also reports that code for a
+    // A verdict is no reason to start a pod again. 255 is no verdict: containerd reports that code for a
     // container that has vanished, as after a reboot.
     let verdicts = json!({ "containerName": CONTAINER, "operator": "In", "values": [1, 2, 254] });
     let mut spec = json!({

@@ -135,13 +135,10 @@ fn supervise(arguments: &RunArguments) -> io::Result<i32> {
         }
         is_evicted || is_deleted() && !state(RELEASE).exists()
     };
-    let failure = i32::from(Exit::Harness.code());
-    Ok(match code.unwrap_or(failure) {
-        _ if must_repeat => EVICTED,
-        // The user's command already has the real code, which would make the Job start another pod.
-        code if code == failure && !arguments.detached => Exit::Unknown.code().into(),
-        code => code,
-    })
+    // The Job takes the code for a failure of the harness to mean that the container has vanished, and would
+    // start another pod. The result of that pod could hide a violation of this one.
+    let code = code.filter(|code| *code != i32::from(Exit::Harness.code()));
+    Ok(if must_repeat { EVICTED } else { code.unwrap_or(Exit::Unknown.code().into()) })
 }
 
 fn start(arguments: &RunArguments) -> io::Result<Pid> {

@@ -4,6 +4,7 @@ use macro_rules_attribute::apply;
 use serde_json::{Value, json};
 
 use crate::live_test;
+use crate::support::{self, Ended};
 
 /// Runs `raft` as a black box with a script. Returns the exit code and the output.
 fn run(verb: &str, script: &Value) -> (Option<i32>, String) {
@@ -12,9 +13,8 @@ fn run(verb: &str, script: &Value) -> (Option<i32>, String) {
         json!({"version": 1, "nodes": 3, "rate": 50, "time-limit": "10s", "nemesis": {"script": script}});
     std::fs::write(folder.path().join("plan.json"), plan.to_string()).unwrap();
     let arguments = format!("{verb} raft --black-box --plan plan.json --seed 1 --json");
-    let output = crate::support::command(&folder, &arguments).output().unwrap();
-    let text = if output.stdout.is_empty() { output.stderr } else { output.stdout };
-    (output.status.code(), String::from_utf8(text).unwrap())
+    let Ended { code, stdout, stderr } = support::run(&folder, &arguments);
+    (code, if stdout.is_empty() { stderr } else { stdout })
 }
 
 fn on(event: &str, fault: &str) -> Value {

@@ -306,10 +306,10 @@ fn each_program_of_a_class_gets_a_row() {
     let table = fs::read_to_string(folder.path().join(table)).unwrap();
     let rows: Vec<&str> = table.lines().skip(1).collect();
     let expected = [
-        ["good", ",valid,", "report.html"],
-        ["Müller,Müller", ",invalid,", "report.html"],
-        ["broken", ",unknown,", "did not start"],
-        ["plain", ",unknown,", "not executable"],
+        ["good", "\"valid\"", "report.html"],
+        ["\"Müller\",\"Müller\"", "\"invalid\"", "report.html"],
+        ["broken", "\"unknown\"", "did not start"],
+        ["plain", "\"unknown\"", "not executable"],
     ];
     assert_eq!(rows.len(), expected.len(), "{table}");
     for (row, parts) in rows.iter().zip(expected) {

@@ -1,11 +1,12 @@
 //! Whole runs against stores that are a few lines of shell.
 
-use std::process::Command;
+use std::process::{Command, Stdio};
 
 use macro_rules_attribute::apply;
 use tempfile::TempDir;
 
 use crate::live_test;
+use crate::support::wait;
 
 const BASE: &str = r#"
 name = "store"
@@ -48,8 +49,8 @@ impl Project {
     fn run(&self, script: &str) -> (Option<i32>, String) {
         let mut command = Command::new("sh");
         command.args(["-ec", script]).env("R", env!("CARGO_BIN_EXE_rashomon")).current_dir(&self.0);
-        let output = command.output().unwrap();
-        (output.status.code(), String::from_utf8([output.stdout, output.stderr].concat()).unwrap())
+        let ended = wait(command.stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().unwrap());
+        (ended.code, ended.screen())
     }
 }
 

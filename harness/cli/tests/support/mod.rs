@@ -29,14 +29,14 @@ pub(crate) fn command(folder: &(impl AsRef<Path> + ?Sized), arguments: impl Into
 
 /// Like [`command`], for any program with the same command line.
 ///
-/// More tests run at a time than there are cores. So commands that only compute get a low priority, and
-/// cannot starve the tests that run in real time.
+/// More tests run at a time than there are cores. So commands that only compute get a lower priority, and
+/// do not starve the tests that run in real time. An even lower one would starve them on a busy machine.
 pub(crate) fn command_of(program: &Path, folder: &Path, arguments: impl Into<Arguments>) -> Command {
     let arguments = arguments.into();
     let only_computes = arguments.only_computes();
     let mut command = Command::new(if only_computes { Path::new("nice") } else { program });
     if only_computes {
-        command.arg("-n10").arg(program);
+        command.arg("-n5").arg(program);
     }
     command.args(arguments).current_dir(folder).env("RUST_BACKTRACE", "0");
     command.env("RASHOMON_STRETCH", "1");

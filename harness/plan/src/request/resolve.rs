@@ -119,7 +119,7 @@ fn plan(
         input,
         isolation,
         time_limit,
-        clocks: Clocks::of(layers),
+        clocks: Clocks::of(layers, world.capabilities.environment),
         rate: mixes::rate(layers, mix)?,
         concurrency,
         both_sides: layers.get(|fields| fields.both_sides).value.unwrap_or(nemesis.adaptive().is_some()),

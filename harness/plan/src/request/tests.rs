@@ -104,8 +104,10 @@ fn a_change_that_makes_a_plan_wrong_is_refused() {
 fn the_script_of_a_seeded_bug_counts_active_time_unless_the_user_sets_a_time() {
     let stretches = |keys: &str| {
         let text = format!("version = 1\nsystem = 'raft'\nbugs = ['local-read']\n{keys}");
-        let plan = Request::new(crate::parse("plan", &text).unwrap()).resolve(1).unwrap();
+        let request = Request::new(parse("plan", &text).unwrap());
+        let plan = request.on(Environment::Processes, capable_machine()).resolve(1).unwrap();
         assert!(matches!(plan.nemesis, Nemesis::Script(_)));
+        assert_eq!(plan.to_file().stretch, plan.stretches_faults(), "a replay needs the same clock");
         plan.stretches_faults()
     };
     assert!(stretches(""));

@@ -81,7 +81,7 @@ fn text_from_a_program_is_no_markup_and_no_formula() {
     for markup in ["<b", "<img", "<i>", " [link]", "\x1b"] {
         assert!(!markdown.replace("<br>", "").contains(markup), "{markup}: {markdown}");
     }
-    assert!(csv.contains(r"'=a<b,'@1 <img src=x> [link](page)\u{1b},set,-1,"), "{csv}");
+    assert!(csv.contains(r#""'=a<b","'@1 <img src=x> [link](page)\u{1b}","set",-1,"#), "{csv}");
 }
 
 #[test]
@@ -120,8 +120,8 @@ fn a_figure_is_in_every_file() {
         (5, &2.0.into())
     );
     let csv = read("comparison.csv");
-    assert!(csv.contains(",hops,level,lower_bounds\n") && csv.contains(",2,strict,\n"), "{csv}");
-    assert!(csv.contains(",,strict,\n"), "{csv}");
+    assert!(csv.contains(",hops,level,lower_bounds\n") && csv.contains(r#",2,"strict","""#), "{csv}");
+    assert!(csv.contains(r#","","strict","""#), "{csv}");
 }
 
 #[test]
