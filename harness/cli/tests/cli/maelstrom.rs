@@ -136,7 +136,9 @@ fn lin_kv() {
 #[apply(live_test!)]
 fn transactions() {
     // What shows first depends on which micro-ops of other transactions come between.
-    let split = ["internal", "lost-update", "G0", "G1b", "G1c", "G-single", "G2-item", "cyclic-commit-order"];
+    let cycles = ["G0", "G1c", "G-single", "G-nonadjacent", "G2-item", "cyclic-commit-order"];
+    let others = ["internal", "lost-update", "G1b", "unserializable", "no-snapshot-order"];
+    let split = [&cycles[..], &others].concat();
     checks("txn-list-append", &[], "txn", "split", &split);
     checks("txn-rw-register", &[], "txn", "split", &split);
 }
