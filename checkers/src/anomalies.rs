@@ -52,9 +52,9 @@ pub(crate) fn by_key<'h, T: Default>(
 ) -> Result<Vec<T>, Undecided> {
     let mut keys: BTreeMap<Option<&str>, T> = BTreeMap::new();
     let mut bytes = 0_usize;
-    for pair in history.pairs() {
+    for (pair, step) in history.pairs().zip(0..) {
         bytes += add(keys.entry(pair.invoke.key.as_deref()).or_default(), pair)?;
-        budget.check(pair.invoke.index, bytes)?;
+        budget.check(step, bytes)?;
     }
     Ok(keys.into_values().collect())
 }

@@ -34,6 +34,9 @@ struct Entry<'h> {
     changes: Vec<Pair<'h>>,
 }
 
+/// A write, and the operation with which it has [ended](Entry::end_of).
+type Written<'h> = (Pair<'h>, Option<Pair<'h>>);
+
 /// Finds, among some changes, the one that ends first of those that begin after an event.
 struct Replacements<'h> {
     /// The index of each invocation, with the change that ends first from there on.
@@ -85,21 +88,39 @@ impl<'h> Entry<'h> {
         own.into_iter().chain(read.copied()).min_by_key(completed)
     }
 
-    fn check(&self, anomalies: &mut Anomalies) {
+    /// For the writes of a value that have not failed: the index of each invocation, and the write up to there
+    /// that ends last. That one is the least likely to have been replaced.
+    fn latest_writes(&self, value: &str) -> Vec<(u64, Written<'h>)> {
+        let mut latest: Vec<(u64, Written<'h>)> = Vec::new();
+        let ended = |(_, end): &Written<'h>| end.as_ref().map_or(u64::MAX, completed);
+        for write in self.writes[value].iter().filter(|write| write.outcome() != Kind::Fail) {
+            let own = (*write, self.end_of(*write, value));
+            let earlier = latest.last().map(|(_, last)| *last).filter(|last| ended(last) > ended(&own));
+            latest.push((write.invoke.index, earlier.unwrap_or(own)));
+        }
+        latest
+    }
+
+    fn check(&self, anomalies: &mut Anomalies, budget: &Budget<'_>) -> Result<(), Undecided> {
         let changes = Replacements::new(self.changes.iter().copied());
         let deletes =
             Replacements::new(self.changes.iter().copied().filter(|change| change.invoke.f == "delete"));
-        for read in &self.hits {
+        let latest: BTreeMap<_, _> =
+            self.writes.keys().map(|value| (value, self.latest_writes(value))).collect();
+        for (read, step) in self.hits.iter().zip(0..) {
+            budget.check(step, 0)?;
             let value = returned(read).expect("a hit has a value");
             let found = || format!("a read (op {}) returned {}", read.invoke.index, short(value));
             let value = value.to_string();
-            let writes = self.writes.get(&value).map_or_default(Vec::as_slice);
-            let possible = writes.iter().filter(|write| impossible_read(read, write).is_none());
-            let ends = possible.map(|write| (*write, self.end_of(*write, &value)));
-            // The write that ends last is the least likely to have been replaced.
-            let Some((write, end)) = ends.max_by_key(|(_, end)| end.as_ref().map_or(u64::MAX, completed))
-            else {
-                report_unwritten(read, writes.first(), &found(), anomalies);
+            let writes = latest.get(&value).map_or_default(Vec::as_slice);
+            let begun = &writes[..writes.partition_point(|(invoked, _)| *invoked < completed(read))];
+            let Some(&(_, (write, end))) = begun.last() else {
+                report_unwritten(
+                    read,
+                    self.writes.get(&value).and_then(|all| all.first()),
+                    &found(),
+                    anomalies,
+                );
                 continue;
             };
             let Some(end) = end else { continue };
@@ -113,6 +134,7 @@ impl<'h> Entry<'h> {
                 });
             }
         }
+        Ok(())
     }
 }
 
@@ -141,7 +163,7 @@ impl Decide for Cache {
         })?;
         let mut anomalies = Anomalies::within(budget);
         for entry in &entries {
-            entry.check(&mut anomalies);
+            entry.check(&mut anomalies, budget)?;
         }
         let hits: usize = entries.iter().map(|entry| entry.hits.len()).sum();
         let tested = if hits == 0 { Err("no read has hit") } else { Ok("; none was outdated") };

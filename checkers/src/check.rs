@@ -11,8 +11,8 @@ use crate::consistency::Data;
 use crate::formats::{Format, Preview, Recording, has_transfer_ids};
 use crate::isolation::Level;
 use crate::key_by_key::check_each_key;
-use crate::registry::{Setup, checkers, find};
-use crate::{Budget, Checker};
+use crate::registry::{Setup, checkers, find, is_builtin};
+use crate::{Budget, Checker, proofs};
 
 /// Options for checking a recording.
 #[derive(Clone, Debug, Default, PartialEq)]
@@ -78,6 +78,22 @@ pub fn check(recording: &Recording, question: &Question, budget: &Budget<'_>) ->
         }
         (Ok(checker), None) => Ok(checker.check(history, budget)),
     }
+}
+
+/// [Completes the proofs](proofs::complete) of a verdict on a file of this format. `history` contains at least
+/// the operations of the anomalies.
+#[doc(hidden)]
+pub fn complete_proofs(verdict: &mut Verdict, format: Format, question: &Question, history: &History) {
+    if verdict.anomalies.is_empty() || !is_builtin(&verdict.checker) {
+        return;
+    }
+    let question = Question { checker: Some(verdict.checker.clone()), ..question.clone() };
+    let setup = Setup { format, has_transfer_ids: has_transfer_ids(history), ..Setup::RUN };
+    let Ok(checker) = checker(None, &question, setup) else { return };
+    let is_by_key = has_several_databases(history, checker.name());
+    proofs::complete(verdict, history, &|part, budget| {
+        if is_by_key { check_each_key(checker.as_ref(), &part, budget) } else { checker.check(&part, budget) }
+    });
 }
 
 /// Whether each operation has a key, although it names the keys that it accesses itself. Jepsen's independent

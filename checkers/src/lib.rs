@@ -59,13 +59,15 @@ pub mod stats;
 mod check;
 pub mod registry;
 mod nil;
+#[doc(hidden)]
+pub mod proofs;
 mod stream;
 
 use rashomon_histories::{archive, named_enum, scan};
 
 pub use all_of::AllOf;
 pub use budget::Budget;
-pub use check::{CheckError, Question, assumptions, check, checker_for, suggest_initial};
+pub use check::{CheckError, Question, assumptions, check, checker_for, complete_proofs, suggest_initial};
 pub use checker::{Checker, ReadBatches, StreamingChecker};
 pub use key_by_key::{KeyByKey, fault_span};
 pub use model::{Model, check_model};

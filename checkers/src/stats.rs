@@ -26,9 +26,14 @@ impl Checker for Stats {
         "stats"
     }
 
-    fn check(&self, history: &History, _budget: &Budget<'_>) -> Verdict {
+    fn check(&self, history: &History, budget: &Budget<'_>) -> Verdict {
         let mut counts = Counts::default();
-        history.pairs().for_each(|pair| counts.add(&pair));
+        for (pair, step) in history.pairs().zip(0..) {
+            if let Err(reason) = budget.check(step, 0) {
+                return reason.verdict(Checker::name(self));
+            }
+            counts.add(&pair);
+        }
         counts.verdict()
     }
 
@@ -179,7 +184,7 @@ impl Checker for Availability {
         "availability"
     }
 
-    fn check(&self, history: &History, _budget: &Budget<'_>) -> Verdict {
+    fn check(&self, history: &History, budget: &Budget<'_>) -> Verdict {
         let mut events: Vec<(Time, Kind)> = history
             .ops()
             .iter()
@@ -188,7 +193,10 @@ impl Checker for Availability {
             .collect();
         events.sort_by_key(|(time, _)| *time);
         let mut gaps = Gaps::default();
-        for (time, kind) in events {
+        for ((time, kind), step) in events.into_iter().zip(0..) {
+            if let Err(reason) = budget.check(step, 0) {
+                return reason.verdict(Checker::name(self));
+            }
             gaps.add(time, kind);
         }
         gaps.verdict(history).expect("a history in memory can be read again")

@@ -52,7 +52,7 @@ pub fn check_stream(
     result?;
     source.finished_reading();
     let verdict = checker.verdict(&archive, budget);
-    let excerpt = excerpt(&verdict, &archive)?;
+    let excerpt = excerpt(&verdict, &archive)?.with_labels(counts.labels.clone());
     Ok(Some(StreamedVerdict { verdict, format, counts, excerpt }))
 }
 

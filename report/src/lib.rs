@@ -6,8 +6,3 @@ pub mod index;
 pub mod comparison;
 
 pub use run::{BugReport, Parts, render, render_parts, render_with, write, write_with};
-
-/// Whether a file that begins with `head` is the report of a run or of a history.
-pub fn is_report(head: &str) -> bool {
-    head.contains(r#"<meta name="generator" content="rashomon">"#)
-}

@@ -34,7 +34,7 @@ pub use store::{
     Schedule, ScheduleEntry, ScheduleEvent, ScheduleWriter, Shrunk, Size, StoreError,
 };
 pub use text::describe::counted;
-pub use text::headline::{VERIFY_FAILED, cause, failed_test, headline, is_error, quotes};
+pub use text::headline::{VERIFY_FAILED, cause, failed_test, headline, is_error, last_output, quotes};
 #[cfg(feature = "junit")]
 pub use text::junit;
 pub use text::{describe, disruption, grades, markdown, operations, terminal};

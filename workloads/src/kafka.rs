@@ -92,8 +92,8 @@ impl Kafka {
                 leave out a key that has no messages, or no committed offset.\n\n\
                 Each message has exactly one offset. Offsets are not negative and may have gaps. The \
                 messages that one client sends to a log must get increasing offsets. \
-                `list_committed_offsets` may be stale, but not forever. It returns 0 or a committed \
-                offset.\n\n\
+                `list_committed_offsets` may be stale, but not forever. It returns a committed offset, \
+                or else 0 or a negative number.\n\n\
                 A `poll` must return only the logs that it asks for. In the end, every node must \
                 return every acknowledged message.",
         ops: &["assign", "send", "poll", "commit"],
@@ -153,6 +153,13 @@ pub(crate) fn poll(offsets: &Offsets) -> Invocation {
 pub(crate) fn offsets(value: &Value) -> Option<Offsets> {
     let offset = |(key, offset): (&String, &Value)| Some((key.clone(), offset.as_u64()?));
     by_key(value)?.iter().map(offset).collect()
+}
+
+/// Parses the committed offsets of a reply. A negative one means that the log has none.
+fn listed_offsets(value: &Value) -> Option<Offsets> {
+    let mut listed = by_key(value)?;
+    listed.retain(|_, offset| !offset.as_i64().is_some_and(i64::is_negative));
+    offsets(&listed.into())
 }
 
 /// The entries of a JSON object, without those that are `null`. Programs in Go may write `null` for an empty
@@ -276,7 +283,7 @@ impl Workload for Kafka {
         match &*invocation.f {
             "assign" => {
                 expect_type(reply, "list_committed_offsets_ok")?;
-                let committed = reply.get("offsets").and_then(offsets).ok_or_else(|| {
+                let committed = reply.get("offsets").and_then(listed_offsets).ok_or_else(|| {
                     format!("list_committed_offsets_ok with the offsets {}", field("offsets"))
                 })?;
                 Ok(json!({"keys": assigned(value), "offsets": committed}))
@@ -400,6 +407,12 @@ mod tests {
     use rashomon_core::{Process, Seed, Time};
 
     use super::*;
+
+    #[test]
+    fn a_negative_offset_in_a_list_means_that_nothing_is_committed() {
+        assert_eq!(listed_offsets(&json!({"0": -1, "1": 4})), Some([("1".to_owned(), 4)].into()));
+        assert_eq!(listed_offsets(&json!({"0": "-1"})), None);
+    }
 
     fn op(invocation: &Invocation, kind: Kind, value: Value) -> Op {
         Op {

@@ -131,7 +131,7 @@ impl<'h> Decision<'h> {
             Some(value) if !value.is_null() => self.answers.push((values.intern(value), pair)),
             Some(_) if is_proposal => {
                 return Err(format!(
-                    "op {}: a proposal returned nil instead of a decision",
+                    "op {}: a proposal returned null instead of a decision",
                     completed(&pair)
                 ));
             }

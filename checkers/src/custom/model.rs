@@ -39,8 +39,16 @@ pub fn check_model(
     if verdict.valid == Validity::Unknown && model.steps().bytes > budget.bytes {
         verdict = Undecided::out_of_memory().verdict(MODEL);
     }
+    // Explaining asks about states that the history does not reach.
+    let culprit = verdict.anomalies.first().and_then(crate::anomalies::culprit);
+    let refusal = culprit.and_then(|index| model.steps().refusal(*model.actions.get(&index)?));
     if let Some(explained) = model.explain(&verdict, history, budget) {
         verdict = Verdict { stats: verdict.stats, ..explained };
+    }
+    if let Some((refusal, anomaly)) = refusal.zip(verdict.anomalies.first_mut()) {
+        let because = format!("{}; {refusal}", anomaly.because);
+        verdict.summary = verdict.summary.replacen(&anomaly.because, &because, 1);
+        anomaly.because = because;
     }
     Ok(verdict.with_stat("questions", model.steps().questions))
 }

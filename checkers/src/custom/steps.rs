@@ -36,6 +36,8 @@ pub(super) struct Steps {
     states: Vec<State>,
     numbers: FxHashMap<State, u32>,
     pub(super) actions: Vec<Action>,
+    /// For each action, the latest state in which the model has refused it with an `error`, and that text.
+    refusals: FxHashMap<usize, (u32, String)>,
     pub(super) questions: u64,
     pub(super) bytes: usize,
     /// The error, once the model program has failed. All later steps are treated as illegal, so the verdict
@@ -45,8 +47,9 @@ pub(super) struct Steps {
 
 impl Steps {
     pub(super) fn new(oracle: Oracle) -> Steps {
-        let (states, numbers, actions) = Default::default();
-        let mut steps = Steps { oracle, states, numbers, actions, questions: 0, bytes: 0, failure: None };
+        let (states, numbers, actions, refusals) = Default::default();
+        let mut steps =
+            Steps { oracle, states, numbers, actions, refusals, questions: 0, bytes: 0, failure: None };
         steps.number(State::One("null".to_owned()));
         steps
     }
@@ -90,6 +93,9 @@ impl Steps {
         let Some(states) = answer["states"].as_array() else {
             return Err(wrong(format!("printed `{line:.200}`, and not {{\"states\": [...]}}")));
         };
+        if let Some(error) = answer["error"].as_str().filter(|_| states.is_empty()) {
+            self.refusals.insert(action, (state, format!("{error:.300}")));
+        }
         let mut states: Vec<u32> =
             states.iter().map(|next| self.number(State::One(next.to_string()))).collect();
         if self.actions[action].is_indeterminate {
@@ -109,6 +115,12 @@ impl Steps {
             self.states.push(state.clone());
             self.states.len() as u32 - 1
         })
+    }
+
+    /// Why the model has last refused an action, if it has said that.
+    pub(super) fn refusal(&self, action: usize) -> Option<String> {
+        let (state, error) = self.refusals.get(&action)?;
+        Some(format!("in the state {}, the model says: {error}", crate::describe::short(&self.show(*state))))
     }
 
     pub(super) fn show(&self, state: u32) -> Value {

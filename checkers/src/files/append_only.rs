@@ -249,7 +249,8 @@ impl Decide for AppendOnly {
             file.check_offsets(&mut anomalies);
             file.check_closes(&mut anomalies);
             for read in &file.reads {
-                budget.check(read.pair.invoke.index, 0)?;
+                // A read may have the whole file.
+                budget.check(0, 0)?;
                 compared += file.check_flushed(read, &mut anomalies);
                 file.check_values(read, &mut anomalies);
             }

@@ -37,7 +37,7 @@ fn key(pair: &Pair<'_>) -> Result<String, String> {
             let value = &pair.invoke.value;
             Err(wrong(
                 pair,
-                format!("an insert has a key and one of two ids, [a, nil] or [nil, b], not {value}"),
+                format!("an insert has a key and one of two ids, [a, null] or [null, b], not {value}"),
             ))
         }
     }
@@ -58,7 +58,7 @@ impl Decide for Adya {
             let (tried, succeeded) = keys.entry(key(&pair)?).or_default();
             *tried += 1;
             succeeded.extend((pair.outcome() == Kind::Ok).then_some(pair));
-            budget.check(pair.invoke.index, place * size_of::<(String, usize, Vec<Pair<'_>>)>())?;
+            budget.check(place as u64 - 1, place * size_of::<(String, usize, Vec<Pair<'_>>)>())?;
         }
         let mut anomalies = Anomalies::within(budget);
         for (key, (_, succeeded)) in &keys {

@@ -183,7 +183,7 @@ impl Decide for Processed {
             });
             let pairs = pairs.unwrap_or_default();
             bytes += pairs.iter().map(|(key, value)| key.len() + value.len() + 256).sum::<usize>();
-            budget.check(emit.invoke.index, bytes)?;
+            budget.check(facts.records.len() as u64, bytes)?;
             facts.records.insert(id, (emit, pairs));
         }
         let mut passes: BTreeMap<u64, Pass> = BTreeMap::new();

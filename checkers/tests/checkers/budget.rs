@@ -8,9 +8,11 @@ use rashomon_checkers::isolation::Isolated;
 use rashomon_checkers::linearizable::Linearizable;
 use rashomon_checkers::linearizable::models::Register;
 use rashomon_checkers::notation::history;
-use rashomon_checkers::{Budget, Checker, Job, SingleThread, Workers};
-use rashomon_core::{History, Op, Process, Seed, Validity};
+use rashomon_checkers::registry::checkers;
+use rashomon_checkers::{Budget, Checker, Job, SingleThread, Workers, by_name};
+use rashomon_core::{Cause, History, Op, Process, Seed, Validity};
 
+use crate::samples::sample;
 use crate::transactions::transactions;
 
 /// A register checker that uses only the general search.
@@ -55,6 +57,39 @@ fn a_timeout_names_the_blocking_operation_and_counts_the_other_candidates_and_ke
     assert_eq!(window["farthest"], history.partner_of(stuck).unwrap().index);
     let unnamed = window["ops"].as_array().unwrap().len() - 8;
     assert!(verdict.unknown[1].ends_with(&format!(" and {unnamed} more")), "{verdict:?}");
+}
+
+#[test]
+fn every_checker_stops_when_its_time_is_over() {
+    let mut problems = Vec::new();
+    for entry in checkers() {
+        let (checker, history) = (entry.checker(None), sample(entry.name));
+        let whole = checker.check(&history, &Budget::unlimited());
+        let cut = checker.check(&history, &Budget::new(usize::MAX, &|| true));
+        if (whole.valid, cut.cause) != (Validity::Valid, Some(Cause::Budget)) {
+            problems.push(format!("{}: `{}`, and without time `{}`", entry.name, whole.summary, cut.summary));
+        }
+    }
+    assert!(problems.is_empty(), "{problems:#?}");
+}
+
+/// Counts how often a checker asks for the time.
+fn polls(checker: &str, history: &History) -> u32 {
+    let polls = Cell::new(0);
+    let expired = || polls.replace(polls.get() + 1) == u32::MAX;
+    let verdict = by_name(checker).unwrap().check(history, &Budget::new(usize::MAX, &expired));
+    assert_eq!(verdict.valid, Validity::Valid, "{}", verdict.summary);
+    polls.get()
+}
+
+#[test]
+fn a_cache_with_few_values_is_checked_in_steps_whatever_the_indices_are() {
+    let round =
+        |value| format!("0 invoke write {value}\n0 ok write {value}\n0 invoke read\n0 ok read {value}\n");
+    let rounds: String = (0..10_240).map(|number| round(number % 3)).collect();
+    // After this event, every invocation has an odd index.
+    let history = history(&format!("nemesis info kill\n{rounds}"));
+    assert_eq!(polls("cache", &history), 3 * 10_240 / 512);
 }
 
 #[test]

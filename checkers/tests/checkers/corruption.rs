@@ -213,13 +213,13 @@ fn problems(checker: &str, histories: &[History], harmless: &[Harmless]) -> Stri
 }
 
 /// Evenly spaced changes, with the first and the last.
-fn sample<'c, 'h>(changes: &'c [Change<'h>]) -> Vec<&'c Change<'h>> {
+pub(crate) fn sample<'c, 'h>(changes: &'c [Change<'h>]) -> Vec<&'c Change<'h>> {
     let count = changes.len().min(cases(SAMPLES) as usize);
     (0..count).map(|step| &changes[step * (changes.len() - 1) / (count - 1).max(1)]).collect()
 }
 
 /// All changes, by the shape of their place and their kind.
-fn changes(history: &History) -> BTreeMap<(String, Edit), Vec<Change<'_>>> {
+pub(crate) fn changes(history: &History) -> BTreeMap<(String, Edit), Vec<Change<'_>>> {
     let completed = || history.pairs().filter_map(|pair| Some((pair.invoke, pair.completion?)));
     let succeeded = || completed().filter(|(_, completion)| completion.kind == Kind::Ok);
     let mut seen: BTreeMap<String, Vec<&Value>> = BTreeMap::new();

@@ -150,5 +150,8 @@ keys! {
             distributed: `\"constant\"`, `\"uniform\"` or `\"exponential\"`";
         "topology": Choice(|| names(&Topology::NAMES)) => "grid", "the neighbours that nodes get in the \
             workload `broadcast`: `\"grid\"`, `\"line\"`, `\"total\"`, or `\"tree2\"` to `\"tree4\"`";
+        "strict": Flag => false, "whether replies must fit Maelstrom's schemas, and final reads are done only \
+            once, as under `rashomon maelstrom test`",
+            link "`rashomon maelstrom test`" => "../guide/maelstrom.md#maelstroms-own-commands";
     }
 }

@@ -11,7 +11,7 @@ use thiserror::Error;
 
 use crate::json::{self, LongNumbers};
 use crate::text::{self, NotText};
-use crate::{Kind, Op, Process};
+use crate::{Kind, Labels, Op, Process};
 
 /// The first line of a history file. That of a run also has the fields of its [`Origin`](crate::Origin).
 pub const HEADER: &str = r#"{"rashomon":"history","version":3}"#;
@@ -53,12 +53,20 @@ impl HistoryError {
 ///
 /// The indices are dense from 0, except in an [`excerpt`](History::excerpt). A process has at most one
 /// open op at a time. Each completion follows an invocation with the same process and `f`.
-#[derive(Clone, Debug, Default, PartialEq)]
+#[derive(Clone, Debug, Default)]
 pub struct History {
     ops: Vec<Op>,
     /// For each invocation the position of its completion, and for each completion that of its invocation.
     partner: Vec<Option<u32>>,
     torn: bool,
+    labels: Labels,
+}
+
+/// Two files may number the same history differently.
+impl PartialEq for History {
+    fn eq(&self, other: &History) -> bool {
+        self.ops == other.ops && self.torn == other.torn
+    }
 }
 
 /// An operation with its invocation and its completion.
@@ -95,7 +103,7 @@ impl History {
             return Err(HistoryError::at(place + 2, "its index is not above the one before"));
         }
         let lines: Vec<usize> = (1..=ops.len()).collect();
-        History::pair(&ops, &lines).map(|partner| History { ops, partner, torn: false })
+        History::pair(&ops, &lines).map(|partner| History { ops, partner, ..History::default() })
     }
 
     /// A history of ops that were read from these lines of a file. An error names the line.
@@ -104,7 +112,7 @@ impl History {
         for (op, index) in ops.iter_mut().zip(0..) {
             op.index = index;
         }
-        History::pair(&ops, lines).map(|partner| History { ops, partner, torn: false })
+        History::pair(&ops, lines).map(|partner| History { ops, partner, ..History::default() })
     }
 
     fn pair(ops: &[Op], lines: &[usize]) -> Result<Vec<Option<u32>>, HistoryError> {
@@ -227,6 +235,19 @@ impl History {
             return Some(dense);
         }
         self.ops.binary_search_by_key(&index, |op| op.index).ok()
+    }
+
+    /// The same history, whose events have these indices in its file.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn with_labels(self, labels: Labels) -> History {
+        History { labels, ..self }
+    }
+
+    /// The indices that people see.
+    #[doc(hidden)]
+    pub fn labels(&self) -> &Labels {
+        &self.labels
     }
 
     /// Whether the file ended in the middle of a line, because the run was killed.

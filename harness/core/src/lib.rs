@@ -24,6 +24,7 @@ mod op;
 
 pub mod format;
 pub mod history;
+mod labels;
 mod origin;
 mod verdict;
 
@@ -102,6 +103,8 @@ pub use history::{History, HistoryError};
 pub use id::{FaultId, Link, NodeId, Process, RunId};
 pub use inert::{inert, is_control};
 pub use invariant::{Invariant, Violation};
+#[doc(hidden)]
+pub use labels::Labels;
 pub use links::{Links, is_transport};
 pub use machine::{DiskKind, FabricKind, Shown};
 pub use membership::MembershipChange;

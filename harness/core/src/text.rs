@@ -61,6 +61,16 @@ pub fn is_verbatim(start: &[u8]) -> bool {
     Encoding::for_bom(start).is_none()
 }
 
+/// Explains a syntax error at this offset of a file, if its line has a space that only looks like one.
+#[doc(hidden)]
+pub fn odd_space(text: &str, offset: usize) -> Option<String> {
+    let start = text.get(..offset)?.rfind('\n').map_or(0, |end| end + 1);
+    let is_odd =
+        |next: &char| !next.is_ascii() && (next.is_whitespace() || matches!(next, '\u{200b}' | '\u{feff}'));
+    let odd = text[start..].lines().next()?.chars().find(is_odd)?;
+    Some(format!("this line has the character U+{:04X}, which only looks like a space", u32::from(odd)))
+}
+
 /// Reads a source as UTF-8. It returns all text before the first wrong byte, and then the error [`NotText`].
 pub struct Reader<R> {
     source: R,

@@ -27,6 +27,8 @@ pub struct Conventions {
     pub has_steady_load: bool,
     /// Whether only the final reads must show a write. Each replica must then show the final state itself.
     pub is_judged_at_end: bool,
+    /// Whether its error replies are answers, which it may give to any share of the requests.
+    pub may_answer_with_errors: bool,
     /// Whether it usually runs without a system file, so that advice cannot name a key of one.
     pub lacks_system_file: bool,
 }
@@ -47,6 +49,7 @@ const USUAL: Conventions = Conventions {
     may_avoid_faults: false,
     has_steady_load: false,
     is_judged_at_end: false,
+    may_answer_with_errors: false,
     lacks_system_file: false,
 };
 
@@ -59,6 +62,7 @@ const MAELSTROM: Conventions = Conventions {
     may_avoid_faults: true,
     has_steady_load: true,
     is_judged_at_end: true,
+    may_answer_with_errors: true,
     lacks_system_file: true,
 };
 

@@ -43,6 +43,8 @@ pub struct ProgramInfo {
     /// Whether its nodes speak Maelstrom's protocol. Other code asks for the
     /// [`Conventions`](crate::Conventions) that follow from it.
     pub speaks_maelstrom: bool,
+    /// Whether it gets no more time for its final reads than Maelstrom gives it.
+    pub is_strict: bool,
     /// Whether the file sets `settle`.
     pub(crate) has_settle: bool,
     /// Whether some nodes run on other hosts, where the harness does not see them crash.

@@ -52,6 +52,8 @@ pub use check::{LEAST_LATE, exists};
 pub use clocks::{Clocks, PlannedTime, TIME_TOLERANCE};
 pub use conventions::Conventions;
 pub use external::{CustomWorkloadInfo, ExternalProgram, ProgramInfo, ValueCodec};
+#[cfg(feature = "cli")]
+pub use file::system_argument;
 pub use file::{
     PlanError, PlanFile, Simulation, parse, parse_time, plain, read, read_with_names, resolve_names,
 };

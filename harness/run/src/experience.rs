@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use rashomon_core::{FaultKind, SmallMap, SmallSet};
 use rashomon_plan::{Learned, Plan};
+use rashomon_results::RunFolder;
 
 use crate::{FinishedRun, TimeBudget};
 
@@ -28,6 +29,8 @@ struct State {
     injected: SmallSet<FaultKind>,
     /// A file or socket outside the folders of the runs that a node has had open.
     fixed_path: Option<PathBuf>,
+    /// The folders of all clusters so far.
+    folders: Vec<RunFolder>,
 }
 
 #[derive(Debug, Default)]
@@ -88,6 +91,11 @@ impl Experience {
         self.state().fixed_path.clone()
     }
 
+    /// The folders of all clusters so far, also of those that did not start.
+    pub fn folders(&self) -> Vec<RunFolder> {
+        self.state().folders.clone()
+    }
+
     /// The number of runs that are under way.
     pub fn running(&self) -> usize {
         self.state().running.len()
@@ -137,6 +145,10 @@ impl SearchRun {
 
     pub(crate) fn observe_first_starts(&self, time: Duration) {
         self.search.state().time_in_first_starts += time;
+    }
+
+    pub(crate) fn observe_folder(&self, folder: &RunFolder) {
+        self.search.state().folders.push(folder.clone());
     }
 
     /// Records what the nodes of this run have open outside its folder, if anything.

@@ -7,9 +7,11 @@
 //! `RASHOMON_SYSTEMS=raft,gfs` selects systems, and `RASHOMON_RUNS` replaces [`RUNS`], with commas.
 
 use std::ops::ControlFlow;
+use std::sync::Once;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::time::Duration;
 
+use rashomon_core::generator::MixOption;
 use rashomon_core::{Map, OptionInfo, Seed, Unit, Validity, Value};
 use rashomon_plan::draw::plan_of;
 use rashomon_plan::registry::{self, Extensions};
@@ -84,22 +86,33 @@ fn run(system: &System, options: &Options, seed: u64, scenario: &str) -> Option<
     })
 }
 
+fn list(variable: &str) -> Option<Vec<String>> {
+    Some(std::env::var(variable).ok()?.split(',').map(str::to_owned).collect())
+}
+
+/// The correct systems, or those of them that `RASHOMON_SYSTEMS` names.
+fn selected_systems() -> Vec<System> {
+    static REGISTERED: Once = Once::new();
+    REGISTERED
+        .call_once(|| registry::extend(Extensions::default().systems(rashomon_systems::systems())).unwrap());
+    let names = list("RASHOMON_SYSTEMS");
+    let is_selected = |system: &System| names.as_ref().is_none_or(|names| names.contains(&system.name));
+    registry::systems()
+        .into_iter()
+        .map(System::from)
+        .filter(|system| system.flaw.is_none() && is_selected(system))
+        .collect()
+}
+
 #[test]
 fn no_accepted_option_makes_a_correct_system_invalid() {
-    registry::extend(Extensions::default().systems(rashomon_systems::systems())).unwrap();
-    let list = |name: &str| Some(std::env::var(name).ok()?.split(',').map(str::to_owned).collect::<Vec<_>>());
-    let names = list("RASHOMON_SYSTEMS");
     let runs = list("RASHOMON_RUNS");
     let runs = runs.unwrap_or_else(|| RUNS.map(str::to_owned).into());
     let runs: Vec<_> =
         runs.iter().map(|run| run.split_once(':').expect("a seed and its scenarios")).collect();
-    let is_selected = |system: &System| names.as_ref().is_none_or(|names| names.contains(&system.name));
     let failures = AtomicUsize::new(0);
     let mut count = 0;
-    for system in registry::systems().into_iter().map(System::from) {
-        if system.flaw.is_some() || !is_selected(&system) {
-            continue;
-        }
+    for system in selected_systems() {
         let ends = ends(&system);
         println!("\n{}: {}", system.name, Value::from(ends.clone()));
         count += ends.len() * runs.len();
@@ -118,4 +131,59 @@ fn no_accepted_option_makes_a_correct_system_invalid() {
     }
     let failures = failures.into_inner();
     assert!(count > 0 && failures == 0, "{failures} of {count} runs failed");
+}
+
+/// The requests of every workload that has keys still work with the longest ones.
+#[test]
+fn the_longest_keys_make_no_correct_system_invalid() {
+    let mut failures = Vec::new();
+    for system in selected_systems() {
+        for workload in &system.workloads {
+            let (name, longest) = (MixOption::KeyLength.name(), MixOption::KeyLength.limits().1);
+            if system
+                .workload(workload)
+                .is_none_or(|info| info.options.iter().all(|own| own.option != MixOption::KeyLength))
+            {
+                continue;
+            }
+            let flags = PlanFile {
+                system: Some(system.name.clone()),
+                workload: Some(workload.clone()),
+                workload_options: [(name.to_owned(), longest.into())].into_iter().collect(),
+                rate: Some(50),
+                time_limit: Some(Duration::from_secs(8)),
+                ..PlanFile::default()
+            };
+            for seed in [2, 7, 9] {
+                let verdict = check(&plan_of(seed, &flags).unwrap());
+                if verdict.valid != Validity::Valid && !verdict.is_vacuous() {
+                    failures
+                        .push(format!("{} {workload}, seed {seed}: {:.300}", system.name, verdict.summary));
+                }
+            }
+        }
+    }
+    assert!(failures.is_empty(), "{failures:#?}");
+}
+
+#[test]
+fn a_seed_draws_no_option_that_the_number_of_nodes_rules_out() {
+    for system in selected_systems() {
+        for (nodes, seed) in (1..=9).flat_map(|nodes| (0..100).map(move |seed| (nodes, seed))) {
+            let flags =
+                PlanFile { system: Some(system.name.clone()), nodes: Some(nodes), ..PlanFile::default() };
+            let start = |options: &Options| {
+                system.simulate(Config { options: options.clone(), ..Config::new(nodes, Seed(0)) })
+            };
+            if let Ok(plan) = plan_of(seed, &flags)
+                && let Err(error) = start(&plan.options)
+            {
+                assert!(
+                    start(&Options::new()).is_err(),
+                    "{} with {nodes} nodes, seed {seed}: {error}",
+                    system.name
+                );
+            }
+        }
+    }
 }

@@ -142,6 +142,8 @@ pub struct Program {
     /// If this test was generated from a Compose file: the command that writes it out as an editable system
     /// file.
     pub new_command: Option<String>,
+    /// The file that the user has named, if that is the program itself.
+    pub(super) executable: Option<PathBuf>,
     pub(super) installation: Installation,
 }
 

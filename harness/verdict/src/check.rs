@@ -12,7 +12,7 @@ use std::time::{Duration, Instant};
 use rashomon_checkers::durability::Durability;
 use rashomon_checkers::formats::{Format, HistorySource, Reading, read_within};
 use rashomon_checkers::registry::{ExternalChecker, find, is_builtin};
-use rashomon_checkers::{AllOf, Budget, Checker, KeyByKey, check_stream, excerpt, out_of_memory};
+use rashomon_checkers::{AllOf, Budget, Checker, KeyByKey, check_stream, excerpt, out_of_memory, proofs};
 use rashomon_core::figure::Figures;
 use rashomon_core::{Class, History, HistoryError, Validity, Verdict, panic_message};
 use rashomon_results::{RunFolder, StoreError};
@@ -115,6 +115,7 @@ impl CheckedRun {
         } else {
             CheckedRun::in_memory(facts, folder.history()?.unwrap_or_default(), own, limits)
         };
+        run.complete_proofs();
         let Facts { rules, own_results, .. } = &mut run.facts;
         let of_commands = commands.iter().flat_map(|commands| commands.verdicts(&run.history, limits));
         let of_rust = run
@@ -128,6 +129,17 @@ impl CheckedRun {
         let of_commands = own_results.iter().filter(|row| !rules.checkers.contains(&row.checker));
         run.verdicts.splice(..0, of_commands.cloned());
         Ok(CheckedRun { folder: Some(folder.clone()), commands, ..run })
+    }
+
+    /// Adds to the anomalies what a reader needs to accept them.
+    fn complete_proofs(&mut self) {
+        for verdict in self.verdicts.iter_mut().filter(|row| is_builtin(&row.checker)) {
+            if let Some(checker) = checker(&verdict.checker, &[], &self.facts) {
+                proofs::complete(verdict, &self.history, &|part, budget| {
+                    ask_one(checker.as_ref(), &part, budget)
+                });
+            }
+        }
     }
 
     fn new(facts: Facts, history: History, verdicts: Vec<Verdict>, limits: Limits) -> CheckedRun {
@@ -167,6 +179,10 @@ pub fn ask(
     let budget = Budget { described: limits.described, ..Budget::new(limits.bytes, &expired) };
     let budget = if limits.is_parallel { budget.with_workers(&Threads) } else { budget };
     let verdict = |name| match checker(name, own, facts) {
+        // These only count, and the report needs their figures even if others have used up the time.
+        Some(checker) if ["stats", "availability"].contains(&name) => {
+            ask_one(checker.as_ref(), history, &Budget { expired: &|| false, ..budget })
+        }
         Some(checker) => ask_one(checker.as_ref(), history, &budget),
         None => stored_result(name, facts),
     };

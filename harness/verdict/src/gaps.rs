@@ -77,7 +77,7 @@ fn report_baseline(record: &Record, rules: &Rules, notes: &mut Vec<Note>) -> Opt
         let advice = if record.suggests_overload() {
             "Most timed out, so try a lower --rate".to_owned()
         } else {
-            advice(record.baseline)
+            advice(record.baseline, rules.conventions())
         };
         return Some(Problem::new(Cause::Inconclusive, format!("inconclusive: {failed}. {advice}")));
     }

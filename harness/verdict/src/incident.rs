@@ -5,6 +5,7 @@ use std::fmt;
 use std::time::Duration;
 
 use rashomon_core::{Cause, NodeId, Problem};
+use rashomon_plan::Conventions;
 use serde::{Deserialize, Serialize};
 
 use crate::recovery::{Tally, advice};
@@ -22,7 +23,7 @@ pub enum Incident {
     LostControl { node: NodeId },
     /// The nodes could not be stopped.
     ShutdownFailed { error: String },
-    /// A node missed messages because it read its input too slowly.
+    /// A node missed messages because it read its input too slowly. Only results of format 2 have this.
     Overloaded { node: NodeId },
     /// A value was within its limit, but was measured on a starved machine.
     StarvedMeasurement { limit: String, found: String },
@@ -96,7 +97,7 @@ pub enum Incident {
 }
 
 impl Incident {
-    pub(crate) fn problem(&self) -> Problem {
+    pub(crate) fn problem(&self, conventions: Conventions) -> Problem {
         let cause = match self {
             Incident::HarnessFailed { .. }
             | Incident::NotHealed { .. }
@@ -137,7 +138,19 @@ impl Incident {
             | Incident::FailoverWithoutReads
             | Incident::ScriptFailed { .. } => Cause::Vacuous,
         };
-        Problem::new(cause, self.to_string())
+        let advice = self.errors().map_or_default(|errors| format!(". {}", advice(errors, conventions)));
+        Problem::new(cause, format!("{self}{advice}"))
+    }
+
+    /// The results that had more errors than expected, if that is the incident.
+    fn errors(&self) -> Option<Tally> {
+        match self {
+            Incident::TooFewSamples { errors, .. } => *errors,
+            Incident::FailingHealthCheck { results, .. }
+            | Incident::FailingMix { results, .. }
+            | Incident::FailingFinalReads { results, .. } => Some(*results),
+            _ => None,
+        }
     }
 }
 
@@ -198,34 +211,27 @@ impl fmt::Display for Incident {
                  429. If the program has one, raise it for the test or lower the --rate. Otherwise this \
                  is a bug"
             ),
-            Incident::TooFewSamples { symptom, errors } => write!(
+            Incident::TooFewSamples { symptom, .. } => write!(
                 f,
                 "inconclusive: {symptom}. That is no recovery, but the samples are too few to rule out \
-                 chance{}",
-                errors.map_or_default(|errors| format!(". {}", advice(errors)))
+                 chance"
             ),
             Incident::FailingHealthCheck { node, results, error } => write!(
                 f,
                 "inconclusive: {} of {} health checks of {node} failed without any fault, the last with: \
-                 {error:.200}. {}",
-                results.errors,
-                results.total,
-                advice(*results)
+                 {error:.200}",
+                results.errors, results.total
             ),
             Incident::FailingMix { mix, results, error } => write!(
                 f,
                 "inconclusive: {} of {} requests failed while no fault was active and the workload had \
-                 `{mix}`, the last with: {error:.200}. {}",
-                results.errors,
-                results.total,
-                advice(*results)
+                 `{mix}`, the last with: {error:.200}",
+                results.errors, results.total
             ),
             Incident::FailingFinalReads { results, error } => write!(
                 f,
-                "inconclusive: {} of {} final reads failed at first, the last with: {error:.200}. {}",
-                results.errors,
-                results.total,
-                advice(*results)
+                "inconclusive: {} of {} final reads failed at first, the last with: {error:.200}",
+                results.errors, results.total
             ),
             Incident::VerifySkipped => write!(
                 f,

@@ -81,7 +81,7 @@ pub(crate) fn decide(
     checkers.retain(|row| !record.is_file_unproven || row.valid == Validity::Valid);
     let (mut observations, incidents) = recovery::apply(record, guarantees);
     let mut found = Conclusions::of(record);
-    found.problems.extend(incidents.iter().map(|(_, incident)| incident.problem()));
+    found.problems.extend(incidents.iter().map(|(_, incident)| incident.problem(rules.conventions())));
     if let Some((between_nodes, of_services)) = record.messages.zip(record.service_messages) {
         checkers.push(rows::efficiency(between_nodes + of_services, record.totals.ops, &checkers));
     }

@@ -7,7 +7,7 @@ use memchr::memchr_iter;
 use rashomon_core::history::is_torn;
 use rashomon_core::json::LongNumbers;
 use rashomon_core::text::NotText;
-use rashomon_core::{ErrorTally, History, HistoryError, Kind, Op, Process, Time, Value};
+use rashomon_core::{ErrorTally, History, HistoryError, Kind, Labels, Op, Process, Time, Value};
 
 use super::format::Format;
 use super::jepsen::{OpParser, OpReader};
@@ -198,6 +198,7 @@ impl LineParser {
         }
         *last_index = Some(index);
         self.first_index.get_or_insert(index);
+        self.counts.labels.push(*next_index, index);
         Ok(())
     }
 }
@@ -250,6 +251,9 @@ pub struct EventCounts {
     pub first_ok: Option<Time>,
     /// What a reader of the verdict should know about how the file was interpreted.
     pub notes: Vec<String>,
+    /// The indices that the file gives its events.
+    #[doc(hidden)]
+    pub labels: Labels,
 }
 
 impl EventCounts {
@@ -282,5 +286,6 @@ impl EventCounts {
         self.last = self.last.max(next.last);
         self.first_ok = self.first_ok.or(next.first_ok);
         self.notes.extend(next.notes);
+        self.labels.append(next.labels);
     }
 }

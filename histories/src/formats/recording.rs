@@ -102,7 +102,8 @@ impl Recording {
         }
         let mut ops: Vec<Op> = self.history.ops().to_vec();
         ops.sort_by_key(|op| op.time);
-        Ok(Some(History::new(ops)?))
+        let labels = ops.iter().map(|op| self.history.labels().of(op.index)).collect();
+        Ok(Some(History::new(ops)?.with_labels(labels)))
     }
 }
 

@@ -17,14 +17,13 @@ use maud::{DOCTYPE, Html, html};
 use rashomon_core::OrderBy;
 use rashomon_results::describe;
 use rashomon_results::plan::PlanView;
-use rashomon_results::store::{check_own, document};
+use rashomon_results::store::{OwnFile, document};
 use rashomon_results::{Case, RunFolder, RunInfo, Status, StoreError, Suite, SuiteSystem, UntestedFault};
 use rashomon_results::{assertions, untested};
 use serde::Deserialize;
 
 /// The name of the page in its folder.
-pub const FILE: &str = "index.html";
-const TITLE: &str = "Results - Rashomon";
+pub const FILE: &str = OwnFile::Index.name();
 
 pub(crate) const STYLE: &str = include_str!("index.css");
 const SCRIPT: &str = include_str!("index.js");
@@ -50,11 +49,6 @@ struct Row {
     untested_faults: Vec<UntestedFault>,
 }
 
-/// Fails if the folder `out` has a page of the user with the name of the index.
-pub fn check(out: &Path) -> Result<(), StoreError> {
-    check_own(&out.join(FILE), |head| head.contains(&format!("<title>{TITLE}</title>")))
-}
-
 /// Writes the page for all runs in the folder `out`.
 pub fn write(out: &Path) -> Result<PathBuf, StoreError> {
     write_with(out, &[])
@@ -62,7 +56,7 @@ pub fn write(out: &Path) -> Result<PathBuf, StoreError> {
 
 /// Like [`write()`], with the `problems` of a command that has stored no results. The next page drops them.
 pub fn write_with(out: &Path, problems: &[String]) -> Result<PathBuf, StoreError> {
-    check(out)?;
+    OwnFile::Index.check(out)?;
     let lock = out.join(".index.lock");
     let held = File::create(&lock).map_err(StoreError::io(&lock, "making the lock of the index"))?;
     held.lock().map_err(StoreError::io(&lock, "waiting for the lock of the index"))?;
@@ -202,7 +196,7 @@ fn render(Contents { rows, whole }: &Contents) -> String {
                 meta http-equiv="Content-Security-Policy" content=(POLICY);
                 meta name="viewport" content="width=device-width, initial-scale=1";
                 meta name="color-scheme" content="light dark";
-                title { (TITLE) }
+                title { (OwnFile::INDEX_TITLE) }
                 style { (Html::from_already_escaped_const(STYLE)) }
             }
             body {

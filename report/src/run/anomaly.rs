@@ -4,7 +4,7 @@
 use std::time::Duration;
 
 use maud::{Html, html};
-use rashomon_core::{Anomaly, Op, OrderBy, Time, Value};
+use rashomon_core::{Anomaly, Labels, Op, OrderBy, Time, Value};
 use rashomon_results::Blame;
 use rashomon_results::anomalies::{Group, moment};
 use rashomon_results::describe::{self, Pair};
@@ -56,13 +56,15 @@ fn one(group: &Group<'_>, parts: &Parts<'_>, spans: &[FaultSpan], trails: &Trail
     let cycle = Cycle::of(anomaly);
     let core = core(parts, anomaly, cycle.as_ref());
     let impossible = describe::impossible(anomaly, &core);
-    let mut shown = describe::essential(anomaly, &core, &impossible, OPS);
+    let core = describe::with_context(parts.history, anomaly, &core);
+    let labels = parts.history.labels();
+    let mut shown = describe::essential(anomaly, &core, &impossible, labels, OPS);
     shown.drain(..shown.len().saturating_sub(MAX_OPS));
     let marked = transactions::marked(anomaly, parts.history, &impossible);
     let link = |subject: &Subject, text: Html| {
         Some(stepper::trail_link(trails.position(subject)?, trail_start(subject, &core)?, &text))
     };
-    let titled = |subject: Subject| link(&subject, trail_title(&subject, cycle.as_ref(), &parts.noun()));
+    let titled = |subject: Subject| link(&subject, trail_title(&subject, cycle.as_ref(), parts));
     let links: Vec<Html> = Subject::all_of(anomaly, parts.history).into_iter().filter_map(titled).collect();
     html! {
         article {
@@ -116,11 +118,12 @@ fn one(group: &Group<'_>, parts: &Parts<'_>, spans: &[FaultSpan], trails: &Trail
                 @let order = LongestOrder::of(anomaly, &impossible);
                 (legend(order.as_ref(), &impossible))
                 @if let Some(order) = &order { (order.list(parts.history)) }
-                (precedence(&shown))
+                (precedence(&shown, labels))
                 @if shown.len() < core.len() {
                     p.details { (describe::count((core.len() - shown.len()) as u64)) " more operations belong to it; see verdict.json." }
                 }
-                (table(anomaly, &shown, &impossible, cycle.as_ref(), parts.has_times()))
+                (table(anomaly, &shown, &impossible, cycle.as_ref(), parts))
+                @if let Some(needs) = describe::needs(anomaly) { p.details { "Note that " (with_code(&needs)) "." } }
             } @else if !anomaly.events.is_empty() {
                 p.empty { "Its events are not in the history that was read." }
             }
@@ -136,9 +139,9 @@ fn trail_start(subject: &Subject, core: &[Pair<'_>]) -> Option<Time> {
 }
 
 /// The title of a trail, with the name that a transaction has in the drawing of its cycle.
-fn trail_title(subject: &Subject, cycle: Option<&Cycle>, noun: &str) -> Html {
+fn trail_title(subject: &Subject, cycle: Option<&Cycle>, parts: &Parts<'_>) -> Html {
     html! {
-        (subject.title(noun))
+        (subject.title(&parts.noun(), parts.history.labels()))
         @if let Subject::Operation(index) = subject && let Some(name) = cycle.and_then(|cycle| cycle.name_of(*index)) {
             " (" (name) ")"
         }
@@ -165,7 +168,7 @@ fn window(blame: &Blame, spans: &[FaultSpan]) -> Html {
             @if !blame.mix.is_empty() { " The clients used the workload options " code { (blame.mix) } "." }
         }
         @if !blame.held.is_empty() {
-            p { "The threads that were held nearest to the end of that time:" }
+            p { "The threads that were held in that time, first with the longest hold of each:" }
             ul { @for call in blame.held_calls() { li { (with_code(&call)) } } }
         }
     }
@@ -239,7 +242,7 @@ fn ruled_out(anomaly: &Anomaly) -> Html {
 }
 
 /// Describes the arrows of the drawing as text.
-fn precedence(pairs: &[Pair<'_>]) -> Html {
+fn precedence(pairs: &[Pair<'_>], labels: &Labels) -> Html {
     const MANY: usize = 8;
     let before = swimlanes::precedence(pairs);
     html! {
@@ -248,9 +251,9 @@ fn precedence(pairs: &[Pair<'_>]) -> Html {
                 @for (a, b) in before.iter().take(MANY) {
                     @let ((first, end), (then, _)) = (&pairs[*a], &pairs[*b]);
                     li {
-                        code { (describe::action(first)) } " (op " (first.index) ") ended "
+                        code { (describe::action(first)) } " (op " (labels.of(first.index)) ") ended "
                         (swimlanes::gap(*end, then)) " before "
-                        code { (describe::action(then)) } " (op " (then.index) ") started."
+                        code { (describe::action(then)) } " (op " (labels.of(then.index)) ") started."
                     }
                 }
                 @if before.len() > MANY { li { "and " (before.len() - MANY) " more" } }
@@ -280,8 +283,10 @@ fn table(
     pairs: &[Pair<'_>],
     impossible: &[u64],
     cycle: Option<&Cycle>,
-    has_times: bool,
+    parts: &Parts<'_>,
 ) -> Html {
+    let (labels, has_times) = (parts.history.labels(), parts.has_times());
+    let is_elsewhere = |key: &&String| anomaly.key.as_ref().is_some_and(|own| own != *key);
     html! {
         div.wide {
             table.full {
@@ -298,13 +303,13 @@ fn table(
                         @let (action, result) = describe::as_evidence(invoke, *completion, anomaly);
                         tr class=[is_impossible.then_some("impossible")] {
                             @if let Some(cycle) = cycle { td { b { (cycle.name_of(invoke.index).unwrap_or_default()) } } }
-                            td.number { (invoke.index) }
-                            td.number { (describe::when(invoke, has_times)) }
-                            td.number { @match completion { Some(op) => (describe::when(op, has_times)), None => "open" } }
+                            td.number { (labels.of(invoke.index)) }
+                            td.number { (describe::when(invoke, labels, has_times)) }
+                            td.number { @match completion { Some(op) => (describe::when(op, labels, has_times)), None => "open" } }
                             td.number { @if has_times { (took(invoke, *completion)) } }
                             td.number { (invoke.process) }
                             td { (describe::clean(describe::node((invoke, *completion)).unwrap_or_default(), 40)) }
-                            td { code { (action) } }
+                            td { code { (action) } (describe::on_key(&parts.noun(), invoke.key.as_ref().filter(is_elsewhere))) }
                             td { code { (result) } @if is_impossible { " " b { "impossible" } } }
                         }
                     }

@@ -12,6 +12,15 @@ const keysOf = (op) => [run.detail.key[op]].flat().map((key) => run.detail.strin
 /** @param {number} op */
 const onlyKey = (op) => Array.isArray(run.detail.key[op]) ? "" : keysOf(op)[0];
 
+/**
+ * The index that an event has in the user's file.
+ * @param {number} index
+ */
+function labelOf(index) {
+  const [first, label] = run.labels.shifts[lastWhere(run.labels.shifts, ([from]) => from <= index)] ?? [0, 0];
+  return label + index - first;
+}
+
 // The one position in time that all parts of the page show.
 const cursor = {
   time: 0,

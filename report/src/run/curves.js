@@ -137,7 +137,7 @@ const charts = {
       }
       if (!best) return null;
       const { outcome, list, i } = best, more = list[i + 3] > 1 ? ", and " + count(list[i + 3] - 1) + " more nearby" : "";
-      return [OUTCOMES[outcome] + " after " + span(list[i + 1]), "op " + list[i + 2] + " at " + instant(list[i], 1000) + more];
+      return [OUTCOMES[outcome] + " after " + span(list[i + 1]), "op " + labelOf(list[i + 2]) + " at " + instant(list[i], 1000) + more];
     });
     const thinned = run.latency.drawn < run.latency.ended ? [[`${count(run.latency.drawn)} points represent ${count(run.latency.ended)} operations`, "plain"]] : [];
     legendOf(chart, [["ok", "ok"], ["fail", "fail"], ["info (until the timeout)", "info"], ...thinned]);

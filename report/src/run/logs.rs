@@ -61,7 +61,7 @@ fn anomaly_rows(history: &History, anomalies: &[&Anomaly]) -> Vec<Row> {
             let (action, result) = describe::in_short(invoke, completion);
             let text = format!(
                 "{action} -> {result} (op {}, sent at {})",
-                invoke.index,
+                history.labels().of(invoke.index),
                 describe::instant(invoke.time)
             );
             let node = describe::node((invoke, completion)).unwrap_or_default();

@@ -79,8 +79,9 @@ impl LongestOrder {
 
     /// Renders the order as a list.
     pub(crate) fn list(&self, history: &History) -> Html {
-        let name = |op: u64| {
-            history.op(op).map_or_else(
+        let name = |index: u64| {
+            let op = history.labels().of(index);
+            history.op(index).map_or_else(
                 || format!("op {op}"),
                 |invoke| {
                     let (action, result) = describe::in_short(invoke, history.partner_of(invoke));

@@ -8,7 +8,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use maud::{Html, html};
-use rashomon_core::{Anomaly, Kind, NodeId, Op, Process, Time};
+use rashomon_core::{Anomaly, Kind, Labels, NodeId, Op, Process, Time};
 use rashomon_results::Blame;
 use rashomon_results::describe::{self, Pair};
 use rashomon_results::faults::FaultSpan;
@@ -54,6 +54,8 @@ struct Placed<'a> {
     /// Whether the operation may still take effect after its end.
     is_open: bool,
     label: String,
+    /// The index of its invocation in the user's file.
+    index: u64,
 }
 
 /// A column for each event, in order of their indices.
@@ -65,7 +67,7 @@ struct Columns {
 }
 
 impl Columns {
-    fn new(pairs: &[Pair<'_>], impossible: &[u64], cycle: Option<&Cycle>) -> Columns {
+    fn new(pairs: &[Pair<'_>], impossible: &[u64], cycle: Option<&Cycle>, labels: &Labels) -> Columns {
         let mut times: BTreeMap<u64, Time> = BTreeMap::new();
         for (invoke, completion) in pairs {
             times.insert(invoke.index, invoke.time);
@@ -83,7 +85,8 @@ impl Columns {
             let first = of[&invoke.index];
             let last = completion.map_or(of.len(), |op| of[&op.index]).max(first + 1);
             let needed = label(invoke, *completion, cycle).chars().count() as f64 * LETTER + 26.0;
-            let note = note((invoke, *completion), impossible.contains(&invoke.index));
+            let note =
+                note((invoke, *completion), labels.of(invoke.index), impossible.contains(&invoke.index));
             let needed = needed.max(note.chars().count() as f64 * SMALL_LETTER + 12.0);
             let missing = needed - distances[first..last].iter().sum::<f64>();
             if missing > 0.0 {
@@ -131,10 +134,10 @@ fn label(invoke: &Op, completion: Option<&Op>, cycle: Option<&Cycle>) -> String 
 }
 
 /// The line below the label: the index of an operation, and the node that answered it.
-fn note(pair: Pair<'_>, is_impossible: bool) -> String {
+fn note(pair: Pair<'_>, index: u64, is_impossible: bool) -> String {
     let node = describe::node(pair).map(|node| format!(" on {}", describe::shortened(node, NODE)));
     let mark = if is_impossible { " · impossible" } else { "" };
-    format!("op {}{}{mark}", pair.0.index, node.unwrap_or_default())
+    format!("op {index}{}{mark}", node.unwrap_or_default())
 }
 
 pub(crate) fn draw(
@@ -145,7 +148,7 @@ pub(crate) fn draw(
     parts: &Parts<'_>,
 ) -> Html {
     let cycle = Cycle::of(anomaly);
-    let columns = Columns::new(pairs, impossible, cycle.as_ref());
+    let columns = Columns::new(pairs, impossible, cycle.as_ref(), parts.history.labels());
     let faults = Blame::of(anomaly).map_or_else(|| active(pairs, spans), |blame| suspects(&blame, spans));
     let top = 8.0 + faults.len() as f64 * BAND;
     let (lanes, placed) = place(pairs, &columns, cycle.as_ref(), parts);
@@ -242,7 +245,8 @@ fn place<'a>(
         // An operation of the nemesis has one event, and still needs a box.
         let right = right.max(left + 40.0);
         let label = label(invoke, *completion, cycle);
-        placed.push(Placed { invoke, completion: *completion, lane, left, right, is_open, label });
+        let index = parts.history.labels().of(invoke.index);
+        placed.push(Placed { invoke, completion: *completion, lane, left, right, is_open, label, index });
     }
     (lanes, placed)
 }
@@ -301,7 +305,7 @@ fn operation(
     let (y, width) = (middle - BOX / 2.0, op.right - op.left);
     let centre = op.left + width / 2.0;
     let then = order.and_then(|order| order.after(op.invoke.index));
-    let note = note((op.invoke, op.completion), is_impossible);
+    let note = note((op.invoke, op.completion), op.index, is_impossible);
     let with_state = then.filter(|_| !is_impossible).map(|state| format!("{note} · then {state}"));
     // A state that does not fit is in the tooltip and in the list below.
     let note = with_state.filter(|text| text.chars().count() as f64 * SMALL_LETTER < width).unwrap_or(note);
@@ -309,7 +313,7 @@ fn operation(
     html! {
         g class={ "op " (outcome) @if is_impossible { " impossible" } } {
             title {
-                "op " (op.invoke.index) ": " (describe::action(op.invoke)) " → "
+                "op " (op.index) ": " (describe::action(op.invoke)) " → "
                 (describe::result(op.invoke, op.completion)) ", " (describe::instant(op.invoke.time)) " to "
                 @match op.completion { Some(end) => (describe::instant(end.time)), None => "the end" }
                 @if let Some(state) = &then { "; the state after it: " (state) }

@@ -339,7 +339,7 @@ function timeline(section) {
   function describe(op) {
     const from = ops.from[op], took = ops.took[op], key = onlyKey(op), node = strings[ops.node[op]];
     const title = strings[ops.action[op]] + " → " + strings[ops.result[op]];
-    const rest = ["op " + ops.index[op] + (ops.completion[op] >= 0 ? "–" + ops.completion[op] : ""), "process " + ops.process[op]];
+    const rest = [`op ${labelOf(ops.index[op])}${ops.completion[op] >= 0 ? "–" + labelOf(ops.completion[op]) : ""}`, "process " + ops.process[op]];
     if (node) rest.push("node " + node);
     if (key) rest.push(noun + key);
     rest.push(took < 0 ? "from " + instant(from, 1) + ", no reply"
@@ -464,7 +464,7 @@ function timeline(section) {
    * The searchable text of an operation, worded like its tooltip.
    * @param {number} op
    */
-  const textOf = (op) => [`op ${ops.index[op]} process ${ops.process[op]}`, ...keysOf(op).map((key) => noun + key),
+  const textOf = (op) => [`op ${labelOf(ops.index[op])} process ${ops.process[op]}`, ...keysOf(op).map((key) => noun + key),
     "node " + strings[ops.node[op]], strings[ops.action[op]], "→", strings[ops.result[op]], impossible.has(ops.index[op]) ? "impossible" : ""].join(" ");
   /** @param {RegExp | null} pattern */
   function find(pattern) {

@@ -7,6 +7,7 @@ type Exact = number | string;
 
 interface Run {
   end: number;
+  labels: { shifts: [index: number, label: number][] };
   nodes: Record<string, { name: string; role: string | null } | undefined>;
   anomalies: Anomaly[];
   trails: ({ key: string } | { op: number })[];

@@ -377,7 +377,7 @@ impl Suite {
             // The joined suite says itself whether a flaw has shown.
             let missed_bug = part.info.expectation(part.status).filter(|_| part.info.flaw.is_none());
             let own = missed_bug.into_iter().chain(part.notes);
-            notes.extend(own.map(|note| Note { text: format!("{system}: {}", note.text), ..note }));
+            notes.extend(own.map(|note| (system, note)));
             spaces
                 .extend(part.spaces.into_iter().map(|space| SearchSpace { system: system.into(), ..space }));
             cases.extend(part.cases.into_iter().map(|mut case| {
@@ -386,6 +386,9 @@ impl Suite {
                 case
             }));
         }
+        let named =
+            |(systems, note): (String, Note)| Note { text: format!("{systems}: {}", note.text), ..note };
+        let notes = super::systems::with_their_systems(notes).into_iter().map(named).collect();
         let errors = errors.iter().map(|(error, systems)| format!("{}: {error}", some_of(systems))).collect();
         Suite { notes, ..Suite::new(name, info, expected, cases, errors) }.with_spaces(spaces)
     }

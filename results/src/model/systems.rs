@@ -212,7 +212,7 @@ impl Suite {
         missed.chain(skipped).collect()
     }
 
-    /// Labels and texts for the untested faults. With several systems, each text names its system, and only
+    /// Labels and texts for the untested faults. With several systems, each text names its systems, and only
     /// the faults that are `wanted` appear.
     pub(crate) fn untested(&self, wanted: impl Fn(&UntestedFault) -> bool) -> Vec<(&'static str, String)> {
         if !self.has_several_systems() {
@@ -223,11 +223,23 @@ impl Suite {
             let spaces: Vec<_> = self.spaces.iter().filter(|space| space.system == system).cloned().collect();
             let mut faults = untested::of_cases(&cases, &spaces);
             faults.retain(&wanted);
-            let listed = untested::listed(&faults).into_iter();
-            lines.extend(listed.map(|(label, text)| (label, format!("{system}: {text}"))));
+            lines.extend(untested::listed(&faults).into_iter().map(|line| (system, line)));
         }
-        lines
+        let lines = with_their_systems(lines).into_iter();
+        lines.map(|(systems, (label, text))| (label, format!("{systems}: {text}"))).collect()
     }
+}
+
+/// Each of these remarks once, with the systems for which it holds.
+pub(crate) fn with_their_systems<T: PartialEq>(remarks: Vec<(&str, T)>) -> Vec<(String, T)> {
+    let mut distinct: Vec<(Vec<&str>, T)> = Vec::new();
+    for (system, remark) in remarks {
+        match distinct.iter_mut().find(|(_, other)| *other == remark) {
+            Some((systems, _)) => systems.push(system),
+            None => distinct.push((vec![system], remark)),
+        }
+    }
+    distinct.into_iter().map(|(systems, remark)| (some_of(&systems), remark)).collect()
 }
 
 /// The first names of a list, and the number of the others.

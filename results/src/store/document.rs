@@ -9,13 +9,15 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 
 use super::redaction::write_redacted;
-use super::{StoreError, WholeFile, migration};
+use super::{StoreError, WholeFile, migration, ownership};
 
 /// Maximum document size in bytes. A plan or a verdict has only a few kilobytes.
 pub(super) const LARGEST: u64 = 64 << 20;
 
-/// Writes UTF-8 text without its secrets to `file` atomically: a reader sees the old or the new content.
+/// Writes UTF-8 text without its secrets to `file` atomically: a reader sees the old or the new content. It
+/// replaces only what Rashomon has written.
 pub fn write_whole(file: &Path, bytes: &[u8]) -> Result<(), StoreError> {
+    ownership::check_replacement(file)?;
     let write = |mut out: WholeFile| {
         write_redacted(&mut out, bytes)?;
         out.commit()

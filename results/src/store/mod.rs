@@ -46,7 +46,7 @@ pub use error::StoreError;
 pub use folder::RunFolder;
 pub use history::HistoryWriter;
 pub use network::{LinkReport, Network, NodeReport};
-pub use ownership::check_own;
+pub use ownership::{OwnFile, check_own};
 pub use recovery::{JudgedTimeline, RecoveryWriter};
 pub use redaction::{Redactor, redact, set_redactor};
 pub use schedule::{Schedule, ScheduleEntry, ScheduleEvent, ScheduleWriter};

@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 use std::fmt::Write as _;
 use std::time::Duration;
 
-use rashomon_core::{Anomaly, Counts, History, Kind, Op, OrderBy, Phase, Time, Verdict, is_control};
+use rashomon_core::{Anomaly, Counts, History, Kind, Labels, Op, OrderBy, Phase, Time, Verdict, is_control};
 use serde_json::Value;
 
 /// Maximum length of a formatted value, in characters.
@@ -95,7 +95,7 @@ pub fn lines(text: &str, longest: usize) -> String {
     out
 }
 
-/// Formats a value compactly: `nil`, `5`, `"5"`, `x`, `[1 2]`.
+/// Formats a value compactly: `null`, `5`, `"5"`, `x`, `[1 2]`.
 pub fn value(value: &Value) -> String {
     let mut out = String::new();
     write_value(&mut out, value, 0);
@@ -104,7 +104,7 @@ pub fn value(value: &Value) -> String {
 
 fn write_value(out: &mut String, value: &Value, depth: usize) {
     match value {
-        Value::Null => out.push_str("nil"),
+        Value::Null => out.push_str("null"),
         Value::Array(items) if depth < 4 => {
             out.push('[');
             for (position, item) in items.iter().enumerate() {
@@ -224,25 +224,34 @@ pub(crate) fn keys(anomaly: &Anomaly) -> impl Iterator<Item = &str> {
 }
 
 /// At most `limit` operations of `core`, or more if a reader needs more: those that are `impossible`, their
-/// writers, and those that the explanation names. The others are the last ones, or the first of a cycle.
+/// writers, the context, and those that the explanation names. The others are the last ones, or the first of a cycle.
 pub fn essential<'a>(
     anomaly: &Anomaly,
     core: &[Pair<'a>],
     impossible: &[u64],
+    labels: &Labels,
     limit: usize,
 ) -> Vec<Pair<'a>> {
-    let writers = anomaly.details.get("writers").and_then(Value::as_array).into_iter().flatten();
-    let mut needed: Vec<u64> = writers.filter_map(Value::as_u64).collect();
-    needed.extend(cited(anomaly).iter().chain(impossible));
+    let needed: Vec<u64> = indices(anomaly, "writers").chain(indices(anomaly, "context")).collect();
+    let cited = cited(anomaly);
+    let is_needed = |index: u64| {
+        needed.contains(&index) || impossible.contains(&index) || cited.contains(&labels.of(index))
+    };
     let (mut kept, others): (Vec<Pair<'a>>, Vec<Pair<'a>>) =
-        core.iter().partition(|(invoke, _)| needed.contains(&invoke.index));
-    let room = limit.saturating_sub(kept.len()).min(others.len());
+        core.iter().partition(|(invoke, _)| is_needed(invoke.index));
+    // The context completes a proof, so it must not take the place of the rest.
+    let room = (limit + indices(anomaly, "context").count()).saturating_sub(kept.len()).min(others.len());
     kept.extend(if impossible.is_empty() { &others[..room] } else { &others[others.len() - room..] });
     kept.order_by_key(|(invoke, _)| invoke.index);
     kept
 }
 
-/// The invocations that the explanation of an anomaly names, as in `op 7` or `events 7-9`.
+/// A list of indices in the details of an anomaly.
+fn indices(anomaly: &Anomaly, name: &str) -> impl Iterator<Item = u64> {
+    anomaly.details.get(name).and_then(Value::as_array).into_iter().flatten().filter_map(Value::as_u64)
+}
+
+/// The labels of the invocations that the explanation of an anomaly names, as in `op 7` or `events 7-9`.
 fn cited(anomaly: &Anomaly) -> Vec<u64> {
     let shown = format!("{:.LONGEST_EVIDENCE$}", anomaly.because);
     let words: Vec<&str> = shown.split(|c: char| !c.is_alphanumeric()).collect();
@@ -260,9 +269,24 @@ pub fn node((invoke, completion): Pair<'_>) -> Option<&str> {
 
 /// The operations of an anomaly, in order of their invocations.
 pub fn core<'a>(history: &'a History, anomaly: &Anomaly) -> Vec<Pair<'a>> {
+    operations(history, anomaly.events.iter().copied())
+}
+
+/// The operations of `core` and those that a reader needs besides, in order of their invocations.
+pub fn with_context<'a>(history: &'a History, anomaly: &Anomaly, core: &[Pair<'a>]) -> Vec<Pair<'a>> {
+    operations(history, core.iter().map(|(invoke, _)| invoke.index).chain(indices(anomaly, "context")))
+}
+
+/// Says which operations the proof of an anomaly needs that are not shown, if it needs any.
+pub fn needs(anomaly: &Anomaly) -> Option<String> {
+    let others = clean(anomaly.details.get("needs")?.as_str()?, 300);
+    Some(format!("these operations are not the whole proof; it also rests on {others}"))
+}
+
+fn operations(history: &History, events: impl Iterator<Item = u64>) -> Vec<Pair<'_>> {
     let mut pairs: BTreeMap<u64, Pair<'_>> = BTreeMap::new();
-    for event in &anomaly.events {
-        let Some(op) = history.op(*event) else { continue };
+    for event in events {
+        let Some(op) = history.op(event) else { continue };
         let (invoke, completion) = match (op.kind, history.partner_of(op)) {
             (Kind::Invoke, partner) => (op, partner),
             (_, Some(invoke)) => (invoke, Some(op)),
@@ -314,7 +338,7 @@ pub const KEY: &str = "key";
 
 /// Formats the phrase that follows the name of an anomaly or operation, such as ` on job 19`. Empty without a
 /// key.
-pub(crate) fn on_key(noun: &str, key: Option<&String>) -> String {
+pub fn on_key(noun: &str, key: Option<&String>) -> String {
     key.map_or_default(|key| format!(" on {noun} {}", clean(key, 40)))
 }
 
@@ -365,8 +389,8 @@ pub fn instant(time: Time) -> String {
 }
 
 /// When an event happened: its time, or `#7` in a history without times.
-pub fn when(op: &Op, has_times: bool) -> String {
-    if has_times { instant(op.time) } else { format!("#{}", op.index) }
+pub fn when(op: &Op, labels: &Labels, has_times: bool) -> String {
+    if has_times { instant(op.time) } else { format!("#{}", labels.of(op.index)) }
 }
 
 /// The effect of a fault in words. The faults that a test injects itself have no counters.
@@ -417,11 +441,11 @@ mod tests {
 
     #[test]
     fn values_are_short_and_unambiguous() {
-        assert_eq!(value(&json!(null)), "nil");
+        assert_eq!(value(&json!(null)), "null");
         assert_eq!(value(&json!([1, [2, "x"], "two words"])), "[1 [2 x] \"two words\"]");
         let lookalikes = json!([1, "1", "-2.5", null, "nil", true, "true", "1a"]);
-        assert_eq!(value(&lookalikes), r#"[1 "1" "-2.5" nil "nil" true "true" 1a]"#);
-        assert_eq!(value(&json!({"a": 1, "b": null})), "{a 1, b nil}");
+        assert_eq!(value(&lookalikes), r#"[1 "1" "-2.5" null "nil" true "true" 1a]"#);
+        assert_eq!(value(&json!({"a": 1, "b": null})), "{a 1, b null}");
         let many: Vec<u32> = (0..500).collect();
         assert_eq!(value(&json!(many)), "[0 1 2 3 4 ..490 more.. 495 496 497 498 499]");
         let deep = json!([[[[[[1]]]]]]);
@@ -446,7 +470,7 @@ mod tests {
         let read = op(Kind::Invoke, "read", json!(null));
         assert_eq!(
             (action(&read), result(&read, Some(&op(Kind::Ok, "read", json!(null))))),
-            ("read".into(), "nil".into())
+            ("read".into(), "null".into())
         );
     }
 
@@ -458,7 +482,7 @@ mod tests {
         let [invoke, ok] = [Kind::Invoke, Kind::Ok].map(|kind| op(kind, "txn", steps.clone()));
         for completion in [Some(&ok), None] {
             let (text, _) = as_evidence(&invoke, completion, &cycle);
-            assert!(text.contains("[r 104 nil] ..5 more.. [r 110 nil] ..4 more.. [r 115 nil]"), "{text}");
+            assert!(text.contains("[r 104 null] ..5 more.. [r 110 null] ..4 more.. [r 115 null]"), "{text}");
         }
         assert_eq!(cited(&cycle), [2, 3, 17]);
     }
@@ -470,7 +494,7 @@ mod tests {
         let core: Vec<Pair<'_>> = ops.iter().map(|invoke| (invoke, None)).collect();
         let mut anomaly = Anomaly::new("stale-read", "op 5 says so", vec![]);
         anomaly.details.insert("writers".to_owned(), json!([2]));
-        let shown = essential(&anomaly, &core, &[19], 5);
+        let shown = essential(&anomaly, &core, &[19], &Labels::default(), 5);
         assert_eq!(shown.iter().map(|(invoke, _)| invoke.index).collect::<Vec<_>>(), [2, 5, 17, 18, 19]);
     }
 

@@ -67,6 +67,11 @@ pub fn cause(anomaly: &Anomaly) -> Option<String> {
     }
 }
 
+/// The last line that a failed node has written itself.
+pub fn last_output(anomaly: &Anomaly) -> Option<String> {
+    messages(&anomaly.evidence).last().map(|line| without_colours(line.trim()))
+}
+
 /// Whether `sentence` already quotes this log line. Compares only the start of the line, since quotes may be
 /// shortened.
 pub fn quotes(sentence: &str, line: &str) -> bool {

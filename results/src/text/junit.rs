@@ -97,11 +97,6 @@ pub fn render_suite(suite: &Suite) -> String {
     file(&suite.name, suite.info.seconds, all, cases)
 }
 
-/// Whether a file that begins with `head` is the XML of this module.
-pub fn is_junit(head: &str) -> bool {
-    head.contains("<testsuites name=\"rashomon\"")
-}
-
 /// The property `status`, if `[[known]]` entries have changed the result.
 fn status(status: Status, valid: Validity) -> Option<(&'static str, String)> {
     (status != valid.into()).then(|| ("status", status.to_string()))
@@ -148,6 +143,8 @@ fn xml(text: &str) -> XmlString {
     // A secret would no longer match after escaping. `XmlString` removes tabs, which would join words, and it
     // keeps two characters that XML forbids.
     let text = redact(text).replace('\t', "    ").replace(['\u{fffe}', '\u{ffff}'], "\u{fffd}");
+    // The characters that change the direction of text can make it read as another.
+    let text = text.replace(|next: char| rashomon_core::is_control(next) && !next.is_ascii(), "\u{fffd}");
     // Escape sequences other than colours can hide all text that follows them.
     let parts: Vec<String> = text.split("\u{1b}[").map(|part| part.replace('\u{1b}', "")).collect();
     XmlString::new(parts.join("\u{1b}["))

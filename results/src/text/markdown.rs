@@ -106,7 +106,7 @@ pub fn render(suite: &Suite) -> String {
 }
 
 /// Whether a file that begins with `head` is a summary, of a suite or of a comparison.
-pub fn is_summary(head: &str) -> bool {
+pub(crate) fn is_summary(head: &str) -> bool {
     let heading = head.strip_prefix("## ").and_then(|heading| heading.split_once(": "));
     heading.is_some_and(|(word, _)| ["VALID", "KNOWN", "DAMAGED", "UNKNOWN", "INVALID"].contains(&word))
 }

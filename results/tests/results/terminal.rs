@@ -51,7 +51,7 @@ fn an_unknown_run() {
     coverage.push(Coverage::new(FaultKind::Restart));
     let problems = vec![
         Problem::new(Cause::Harness, "n3 crashed: exit status 101; its last line: thread 'main' panicked"),
-        Problem::new(Cause::Vacuous, "too little tested: restart was requested and never injected"),
+        Problem::new(Cause::Vacuous, "too little tested: restart was planned and never injected"),
         Problem::new(Cause::Interrupted, "interrupted before its end"),
     ];
     let verdict = RunVerdict::new(checkers, coverage, problems, sample.verdict.totals, Ended::Interrupted);

@@ -7,6 +7,8 @@
 mod operations;
 mod sums;
 
+use std::collections::VecDeque;
+
 use rashomon_core::history::Pair;
 use rashomon_core::{History, Verdict};
 
@@ -16,6 +18,9 @@ use crate::recorder::{self, Recorder, RecorderStream};
 use crate::undecided::Undecided;
 use crate::{Budget, Checker, StreamingChecker};
 use operations::{Bounds, Counters, Operations, Read};
+
+/// How many reads before a wrong one are searched for one that shows that the sum was still right.
+const MAX_EARLIER: usize = 256;
 
 /// Checks a counter that begins at 0, as Jepsen's `counter` does.
 ///
@@ -113,8 +118,11 @@ impl Recording {
         for counter in self.counters.each() {
             reads += counter.reads.len();
             adds += counter.adds.len();
+            let mut earlier = VecDeque::new();
             for (read, bounds) in counter.bounds(true) {
-                self.check_bounds(read, bounds, counter, &mut findings);
+                self.check_bounds(read, bounds, counter, &earlier, &mut findings);
+                earlier.truncate(MAX_EARLIER - 1);
+                earlier.push_front((read, bounds));
             }
         }
         let facts = format!("{reads} reads, {adds} adds that may have happened");
@@ -143,7 +151,7 @@ impl Recording {
             let mut agreed: Option<Read> = None;
             for (read, bounds) in counter.bounds(false) {
                 let Some(sums) = sums.as_ref().filter(|_| read.is_final) else {
-                    self.check_bounds(read, bounds, counter, &mut findings);
+                    self.check_bounds(read, bounds, counter, &VecDeque::new(), &mut findings);
                     continue;
                 };
                 final_reads += 1;
@@ -172,8 +180,15 @@ impl Recording {
         Ok(findings.read_operations(archive)?.conclude(self.name(), &order, &facts, tested, &counts))
     }
 
-    /// Reports a result outside of its bounds.
-    fn check_bounds(&self, read: Read, bounds: Bounds, counter: &Operations, findings: &mut Findings) {
+    /// Reports a result outside of its bounds. `earlier` has the reads before it, the latest first.
+    fn check_bounds(
+        &self,
+        read: Read,
+        bounds: Bounds,
+        counter: &Operations,
+        earlier: &VecDeque<(Read, Bounds)>,
+        findings: &mut Findings,
+    ) {
         let Bounds { least, greatest } = bounds;
         let name = match i128::from(read.value) {
             value if value < least => "below-bounds",
@@ -182,13 +197,21 @@ impl Recording {
         };
         findings.add(name, || {
             let (from, value, index) = (self.counters.source(read), read.value, read.op.index());
-            let because = format!(
-                "{from} returned {value} (op {index}), but the adds make at least {least} and at most {greatest}"
-            );
+            let sum = if least == greatest {
+                least.to_string()
+            } else {
+                format!("at least {least} and at most {greatest}")
+            };
+            let because = format!("{from} returned {value} (op {index}), but the adds make {sum}");
+            let is_right = |(other, own): &&(Read, Bounds)| {
+                other.op.completed() < index && !own.may_hide(other.value, bounds.excess(read.value))
+            };
+            let last_right = earlier.iter().find(is_right).map(|(other, _)| other.op.index());
             // Use strings, since a sum may exceed the range of JSON numbers.
-            Finding::new(counter.leading_to(read.op), because)
+            let finding = Finding::new(counter.leading_to(read.op), because)
                 .with_detail("least", least.to_string())
-                .with_detail("greatest", greatest.to_string())
+                .with_detail("greatest", greatest.to_string());
+            last_right.into_iter().fold(finding, |finding, index| finding.with_detail("last_right", index))
         });
     }
 }

@@ -50,6 +50,19 @@ pub(super) struct Bounds {
     pub(super) greatest: i128,
 }
 
+impl Bounds {
+    /// By how much a value lies outside. It is negative below the bounds.
+    pub(super) fn excess(self, value: i64) -> i128 {
+        i128::from(value) - i128::from(value).clamp(self.least, self.greatest)
+    }
+
+    /// Whether a read with these bounds may have returned `value` from a sum that was already wrong by `excess`.
+    pub(super) fn may_hide(self, value: i64, excess: i128) -> bool {
+        let right = i128::from(value) - excess;
+        if excess > 0 { right >= self.least } else { right <= self.greatest }
+    }
+}
+
 impl Counters {
     /// Adds an operation. Fails if it is malformed.
     pub(super) fn add(&mut self, pair: &Pair<'_>, only_grows: bool) -> Result<(), String> {
@@ -107,14 +120,12 @@ impl Counters {
 }
 
 impl Operations {
-    /// The evidence for a wrong read: the read before it, the last adds, and the read itself.
+    /// The evidence for a wrong read: the last adds, and the read itself. An earlier read would mislead, since
+    /// it may be wrong too, and within its bounds only by chance.
     pub(super) fn leading_to(&self, read: Cited) -> Vec<Cited> {
-        let earlier = &self.reads[..self.reads.partition_point(|other| other.op.index() < read.index())];
-        let previous =
-            earlier.iter().rev().map(|other| other.op).find(|other| other.completed() < read.index());
         let begun = &self.adds[..self.adds.partition_point(|(add, _)| add.index() < read.completed())];
         let adds = begun.iter().rev().take(CITED_ADDS).map(|(add, _)| *add);
-        previous.into_iter().chain(adds).chain([read]).collect()
+        adds.chain([read]).collect()
     }
 
     /// The sums that a final read may return.

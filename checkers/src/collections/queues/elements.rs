@@ -64,7 +64,10 @@ impl<'h> Queue<'h> {
         let mut kept = 1;
         match (pair.invoke.f.as_str(), pair.outcome(), result) {
             ("enqueue", ..) if pair.invoke.value.is_null() => {
-                return Err(wrong(&pair, "nil cannot be enqueued: a dequeue returns it from an empty queue"));
+                return Err(wrong(
+                    &pair,
+                    "null cannot be enqueued: a dequeue returns it from an empty queue",
+                ));
             }
             ("enqueue", ..) => self.element(&pair.invoke.value, values).enqueues.push(pair),
             ("dequeue", Kind::Info | Kind::Invoke, _) => self.open_dequeues.push(pair.invoke.index),

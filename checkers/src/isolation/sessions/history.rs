@@ -72,7 +72,7 @@ impl<'h> SessionHistory<'h> {
         if history.pairs().all(|pair| pair.outcome() != Kind::Ok) {
             return Err(Undecided::vacuous("no operation succeeded"));
         }
-        budget.check(1, history.ops().len().saturating_mul(200))?;
+        budget.check(0, history.ops().len().saturating_mul(200))?;
         let keys = key_histories(register.clone(), history)?;
         if let Some(reason) = says_nothing(&keys) {
             return Err(reason);

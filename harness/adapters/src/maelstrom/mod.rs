@@ -3,6 +3,7 @@
 //! The harness is their network, so this table also says how that network behaves without a fault.
 
 mod latency;
+mod schemas;
 mod topology;
 
 use std::time::Duration;
@@ -10,6 +11,7 @@ use std::time::Duration;
 use rashomon_user_text::fields::{Field, ProgramError, Table};
 
 pub use latency::{Distribution, Latency};
+pub use schemas::Schemas;
 pub use topology::Topology;
 
 /// The contents of `[client.maelstrom]`.
@@ -20,6 +22,8 @@ pub struct Maelstrom {
     pub latency: Latency,
     /// The neighbours that nodes get in the workload `broadcast`.
     pub topology: Topology,
+    /// Whether replies must fit Maelstrom's schemas, and final reads get only its time.
+    pub is_strict: bool,
 }
 
 impl Maelstrom {
@@ -31,6 +35,7 @@ impl Maelstrom {
                 distribution: table.need("latency-dist")?.choice("distribution", Distribution::NAMES)?,
             },
             topology: table.need("topology")?.choice("topology", Topology::NAMES)?,
+            is_strict: table.need("strict")?.flag()?,
         };
         table.end().map(|()| maelstrom)
     }

@@ -7,20 +7,19 @@ use std::path::{Path, PathBuf};
 
 use clap::Args;
 use rashomon_report::index;
-use rashomon_results::store::{check_own, document};
+use rashomon_results::store::{OwnFile, document};
 use rashomon_results::{Case, RunFolder, RunInfo, StoreError, Suite, junit, markdown};
 use rashomon_verdict::Facts;
 use rashomon_verdict::stored::{Options, judge_folder, main_runs, other_clusters};
+use walkdir::{DirEntry, WalkDir};
 
 use crate::exit::{CommandError, Exit};
-use crate::output::destination::wrong_folder;
+use crate::output::destination::claim_files;
 use crate::output::ending;
 use crate::output::flags::FileArguments;
 use crate::output::results::print_suite;
 
-const SUITE: &str = "suite.json";
-const JUNIT: &str = "junit.xml";
-const SUMMARY: &str = "summary.md";
+const SUITE: &str = OwnFile::Suite.name();
 
 /// Join the results of shards into one folder with one verdict.
 ///
@@ -83,10 +82,7 @@ fn check_folder(out: &Path) -> Result<(), CommandError> {
         let reason = format!("{}: this is the folder of one run; choose another --out", run.display());
         return Err(CommandError::usage(&reason));
     }
-    check_own(&out.join(JUNIT), junit::is_junit)
-        .and_then(|()| check_own(&out.join(SUMMARY), markdown::is_summary))
-        .and_then(|()| index::check(out))
-        .map_err(|error| wrong_folder(&error))
+    claim_files(out, &OwnFile::OF_MERGE)
 }
 
 /// Writes the merged results beside their runs, and returns the path of the index.
@@ -94,8 +90,8 @@ fn write(merged: &Suite, out: &Path) -> Result<PathBuf, StoreError> {
     fs::create_dir_all(out).map_err(StoreError::io(out, "making the folder of runs"))?;
     merged.write(&out.join(SUITE))?;
     merged.write_grades_beside(&out.join(SUITE))?;
-    document::write_whole(&out.join(JUNIT), junit::render_suite(merged).as_bytes())?;
-    document::write_whole(&out.join(SUMMARY), markdown::render(merged).as_bytes())?;
+    document::write_whole(&out.join(OwnFile::Junit.name()), junit::render_suite(merged).as_bytes())?;
+    document::write_whole(&out.join(OwnFile::Summary.name()), markdown::render(merged).as_bytes())?;
     index::write(out)
 }
 
@@ -175,28 +171,42 @@ pub(crate) fn copy_run(run: &Path, out: &Path) -> Result<PathBuf, String> {
             Err(error) => return Err(failed(&target, error)),
         }
     }
-    copy_content(run, &target).map_err(|error| failed(run, error))?;
+    copy_content(run, &target)?;
     for other in RunFolder::open(run).iter().flat_map(other_clusters) {
         // The facts of the run name its other clusters, so these cannot be renamed.
         let copy = out.join(other.id());
         if fs::create_dir(&copy).is_ok() {
-            copy_content(other.path(), &copy).map_err(|error| failed(other.path(), error))?;
+            copy_content(other.path(), &copy)?;
         }
     }
     Ok(target)
 }
 
 /// Copies files and folders. A link is left out, since a node may have pointed it at a file of this machine.
-fn copy_content(from: &Path, to: &Path) -> std::io::Result<()> {
-    for entry in fs::read_dir(from)? {
-        let entry = entry?;
-        let target = to.join(entry.file_name());
-        if entry.file_type()?.is_dir() {
-            fs::create_dir(&target)?;
-            copy_content(&entry.path(), &target)?;
-        } else if entry.file_type()?.is_file() {
-            fs::copy(entry.path(), &target)?;
+/// So is what a node has made unreadable.
+fn copy_content(from: &Path, to: &Path) -> Result<(), String> {
+    let nodes = from.join("nodes");
+    for entry in WalkDir::new(from).min_depth(1) {
+        let (path, copied) = match entry {
+            Ok(entry) => (entry.path().to_owned(), copy_entry(&entry, from, to)),
+            Err(error) => (error.path().unwrap_or(from).to_owned(), Err(error.into())),
+        };
+        match copied {
+            Err(error) if error.kind() == ErrorKind::PermissionDenied && path.starts_with(&nodes) => {
+                errln!("note: {} cannot be read, and is left out", path.display());
+            }
+            copied => copied.map_err(|error| format!("{}: {error}", path.display()))?,
         }
+    }
+    Ok(())
+}
+
+fn copy_entry(entry: &DirEntry, from: &Path, to: &Path) -> std::io::Result<()> {
+    let target = to.join(entry.path().strip_prefix(from).expect("the walk stays in its folder"));
+    if entry.file_type().is_dir() {
+        fs::create_dir(target)?;
+    } else if entry.file_type().is_file() {
+        fs::copy(entry.path(), target)?;
     }
     Ok(())
 }

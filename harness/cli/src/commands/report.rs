@@ -4,7 +4,7 @@ use std::path::PathBuf;
 
 use clap::Args;
 use rashomon_results::RunFolder;
-use rashomon_results::store::check_own;
+use rashomon_results::store::OwnFile;
 use rashomon_verdict::stored::{JudgedRun, Options, judge_folder};
 
 use crate::exit::{Exit, fail};
@@ -21,7 +21,7 @@ pub(crate) struct ReportArguments {
 
 pub(crate) fn run(arguments: &ReportArguments) -> Exit {
     let written = RunFolder::open(&arguments.run).and_then(|folder| {
-        check_own(&folder.report_file(), rashomon_report::is_report)?;
+        OwnFile::Report.check(folder.path())?;
         let run = judge_folder(&folder, Options::default()).unwrap_or_else(|error| {
             errln!("warning: {error}");
             JudgedRun::unknown(&folder, &error)

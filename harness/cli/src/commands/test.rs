@@ -135,6 +135,7 @@ pub(crate) fn run(arguments: &TestArguments) -> Result<Exit, CommandError> {
         shard: arguments.shard.shard,
         replay: arguments.replay.as_deref(),
         only: &arguments.only,
+        fresh_seed: crate::input::plan::fresh_seed(),
         own,
     })?;
     for plan in selection.plans() {

@@ -10,9 +10,8 @@ use std::os::fd::AsFd;
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 
-use rashomon_report::index;
-use rashomon_results::store::{WholeFile, check_own, redact};
-use rashomon_results::{RunFolder, StoreError, markdown};
+use rashomon_results::store::{OwnFile, WholeFile, check_own, redact};
+use rashomon_results::{RunFolder, StoreError};
 
 use crate::exit::CommandError;
 
@@ -42,25 +41,26 @@ impl Output {
     }
 
     /// Whether this output may go to an existing file that begins with `head`.
-    fn fits(self, file: &Path, head: &str) -> bool {
+    fn fits(self, file: &Path, head: &str, is_executable: bool) -> bool {
         let extension = file.extension().and_then(OsStr::to_str);
+        let has_input_extension = extension.is_some_and(|extension| INPUT_EXTENSIONS.contains(&extension));
         match self {
-            Output::Report => rashomon_report::is_report(head),
+            Output::Report => OwnFile::Report.recognises(file, head),
             Output::Graphs => {
                 matches!(extension, Some("dot" | "gv"))
                     || head.starts_with("// ")
                         && ["digraph", "No anomaly is a cycle"].iter().any(|part| head.contains(part))
             }
             Output::Junit => extension == Some("xml") || head.starts_with("<?xml"),
-            // Any text can take a summary, unless it is in a format that we read, or the first file that a
-            // pattern such as `*.log` has matched.
+            Output::Summary if extension == Some("md") || OwnFile::Summary.recognises(file, head) => true,
+            // Any other text can take a summary, unless it is in a format that we read, or the first file
+            // that a pattern such as `*.log` has matched.
             Output::Summary => {
                 let has_same_extension = |other: &PathBuf| other.extension() == file.extension();
-                let is_input = extension.is_some_and(|extension| INPUT_EXTENSIONS.contains(&extension))
-                    || named_files().filter(has_same_extension).count() > 1;
-                matches!(extension, None | Some("md")) || markdown::is_summary(head) || !is_input
+                let is_input = has_input_extension || named_files().filter(has_same_extension).count() > 1;
+                !is_executable && (extension.is_none() || !is_input)
             }
-            Output::History => true,
+            Output::History => !is_executable || has_input_extension,
         }
     }
 }
@@ -97,12 +97,14 @@ impl Destination {
                 return Err(refusal(&"the command already uses this file; name another one"));
             }
             let file = fs::canonicalize(path).map_err(|error| refusal(&error))?;
-            check_own(&file, |head| output.fits(path, head)).map_err(|error| match error {
-                StoreError::NotARun { .. } => {
-                    refusal(&"this file has another kind of content; is the name of the output missing?")
-                }
-                error => refusal(&error),
-            })?;
+            check_own(&file, |head, is_executable| output.fits(path, head, is_executable)).map_err(
+                |error| match error {
+                    StoreError::NotARun { .. } => {
+                        refusal(&"this file has another kind of content; is the name of the output missing?")
+                    }
+                    error => refusal(&error),
+                },
+            )?;
         }
         Destination::prepare(path, output).map_err(|error| refusal(&error))
     }
@@ -181,7 +183,14 @@ impl Write for Writer {
 
 /// Checks that runs may be stored in `out`, with their link and their index.
 pub(crate) fn claim_folder_of_runs(out: &Path) -> Result<(), CommandError> {
-    RunFolder::check_latest(out).and_then(|()| index::check(out)).map_err(|error| wrong_folder(&error))
+    RunFolder::check_latest(out)
+        .and_then(|()| OwnFile::Index.check(out))
+        .map_err(|error| wrong_folder(&error))
+}
+
+/// Checks that these files may be written into `out`.
+pub(crate) fn claim_files(out: &Path, files: &[OwnFile]) -> Result<(), CommandError> {
+    files.iter().try_for_each(|file| file.check(out)).map_err(|error| wrong_folder(&error))
 }
 
 /// The error for an `--out` folder that cannot take the results.

@@ -17,7 +17,7 @@ pub(crate) struct SuiteArguments {
     ///
     /// All share --budget and --jobs, and get one verdict. A system of a family is skipped if it does not
     /// support the other flags. A system that fails by design is expected to.
-    #[arg(value_name = "SYSTEM", hide_short_help = true)]
+    #[arg(value_name = "SYSTEM", hide_short_help = true, value_parser = rashomon_plan::system_argument())]
     others: Vec<String>,
     /// Test every reference system.
     #[arg(long, conflicts_with = "system", help_heading = "System")]
@@ -41,6 +41,11 @@ impl Candidate {
     /// The name or file of the system. Empty if a plan file names it.
     pub(crate) fn argument(&self) -> &str {
         self.flags.fields.system.as_deref().unwrap_or_default()
+    }
+
+    /// The last part of the path of its file.
+    pub(super) fn file_name(&self) -> String {
+        self.argument().trim_end_matches('/').rsplit('/').next().unwrap_or_default().to_owned()
     }
 
     /// The name of the system, if `error` says that its program is not installed.

@@ -46,6 +46,8 @@ pub(crate) struct SeriesFlags<'a> {
     pub(crate) shard: Shard,
     pub(crate) replay: Option<&'a Path>,
     pub(crate) only: &'a [String],
+    /// The first seed of all systems, unless a flag or a file names one.
+    pub(crate) fresh_seed: u64,
     /// The command's own flags that the command of all runs needs.
     pub(crate) own: CommandLine,
 }
@@ -60,9 +62,9 @@ impl SeriesFlags<'_> {
     fn read(&self, flags: &PlanArguments, shard: Shard) -> Result<(Request, Seeds), PlanError> {
         let request = plan::read(flags, self.replay, self.verb.environment(), self.mode)?;
         let first = request.seed().unwrap_or_else(|| match self.verb {
-            Verb::Explore => shard.align(plan::fresh_seed()),
+            Verb::Explore => shard.align(self.fresh_seed),
             _ if self.has_many_seeds() => 0,
-            _ => plan::fresh_seed(),
+            _ => self.fresh_seed,
         });
         Ok((request, self.seeds_from(first, shard)))
     }
@@ -168,6 +170,11 @@ impl Member {
     /// This member, for the system at this position.
     pub(super) fn of(self, system: usize) -> Member {
         Member { system, ..self }
+    }
+
+    /// Whether it is a program for Maelstrom, like those of a class.
+    pub(crate) fn is_exercise(&self) -> bool {
+        self.first.system.conventions().lacks_system_file
     }
 
     /// The workload of this member, if it is one of several of its system.

@@ -33,7 +33,7 @@ pub(crate) struct Selection<'a> {
     systems: Vec<SuiteSystem>,
     /// In the order of their systems. Only `test` may have several members for one system.
     pub(crate) members: Vec<Member>,
-    /// The name and the only case of each system whose program is not installed.
+    /// The name and the only case of each system whose program is not installed, or cannot be read.
     not_installed: Vec<(String, Case)>,
     pub(crate) baseline: Option<Baseline>,
 }
@@ -45,19 +45,26 @@ impl<'a> Selection<'a> {
         let environment = verb.environment();
         let candidates = suite.candidates(flags)?;
         let (mut groups, mut skipped, mut not_installed) = (Vec::new(), Vec::new(), Vec::new());
+        let mut refusal = None;
         for (position, candidate) in candidates.iter().enumerate() {
             let name = candidate.argument();
             match Member::all(&series, candidate.flags.clone(), shard.of_system(position)) {
                 Ok(members) => groups.push(members),
                 Err(error) if candidates.len() == 1 => return Err(error.into()),
                 Err(error) if candidate.is_named => {
-                    match candidate.name_if_not_installed(environment, &error) {
-                        Some(own) => not_installed.push((name, own, error)),
-                        None => return Err(CommandError::usage(&format!("{name}: {error}"))),
-                    }
+                    let own = candidate.name_if_not_installed(environment, &error).unwrap_or_else(|| {
+                        refusal.get_or_insert_with(|| format!("{name}: {error}"));
+                        candidate.file_name()
+                    });
+                    not_installed.push((name, own, error));
                 }
                 Err(error) => skipped.push((name, error)),
             }
+        }
+        // In a class, any file that cannot be tested gets its row.
+        let is_class = verb == Verb::Explore && groups.iter().flatten().any(Member::is_exercise);
+        if let Some(refusal) = refusal.filter(|_| !is_class) {
+            return Err(CommandError::usage(&refusal));
         }
         let first = not_installed.first().map(|(name, _, error)| (name, error));
         let first = first.or(skipped.first().map(|(name, error)| (name, error)));

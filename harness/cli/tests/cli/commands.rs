@@ -130,7 +130,7 @@ fn a_run_without_the_requested_faults_exits_2() {
     written(&folder, "late.json", plan);
     let stdout = run(&folder, "test --plan late.json").exits(2).stdout;
     assert!(
-        stdout.starts_with("UNKNOWN") && stdout.contains("kill was requested and never injected"),
+        stdout.starts_with("UNKNOWN") && stdout.contains("kill was planned and never injected"),
         "{stdout}"
     );
 }

@@ -210,7 +210,7 @@ fn a_crash_ends_the_wait_for_the_errors_of_the_start() {
     // The primary ends after a few writes, and the other nodes then fail all requests.
     let file = r#"nodes = 3
         node.command = """sh -c 'test-store correct {node} {ip} {dir} {first} & [ {node} = n1 ] || wait; \
-        until [ -n "$(find {dir} -name log -size +2k)" ]; do sleep 0.02; done; exit 3'""""#;
+        until [ -n "$(find {dir} -name log -size +2k)" ]; do sleep 0.2; done; exit 3'""""#;
     let run = rashomon(&mut command(&folder(file, ""), "test store.toml --rate 20 --seed 4 --full-length"));
     let run = run.violates("crash");
     assert!(!run.screen.contains("the errors of the start"), "{}", run.screen);

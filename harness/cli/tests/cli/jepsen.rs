@@ -146,3 +146,35 @@ fn all_anomalies_are_counted_although_few_are_described() {
     assert!(read("page.html").contains("243 anomalies of this kind"));
     assert_eq!(read("page.html").matches("<article").count(), 1);
 }
+
+#[test]
+fn operations_have_the_indices_of_the_file() {
+    let folder = tempfile::tempdir().unwrap();
+    let op = |index: u32, f: &str, argument: &str, result: u32| {
+        let event = |index, kind, value| {
+            format!("{{:index {index}, :type :{kind}, :f :{f}, :value {value}, :process 0}}\n")
+        };
+        event(index, "invoke", argument.to_owned()) + &event(index + 5, "ok", result.to_string())
+    };
+    let stale = [op(700, "write", "1", 1), op(730, "write", "2", 2), op(790, "read", "nil", 1)].concat();
+    write(&folder, "stale.edn", &stale);
+    let text = check(&folder, "stale.edn --report stale.html", 1, "790 #790 #795 0 - read -> 1");
+    assert!(text.contains("read -> 1 (op 790)") && text.contains("write 2 (op 730)"), "{text}");
+    let page = std::fs::read_to_string(folder.path().join("stale.html")).unwrap();
+    assert!(page.contains("op 790") && !page.contains("op 4"));
+    // A large file is checked while it is read.
+    let reads: String = (1..60_000).map(|number| op(1000 + 10 * number, "read", "nil", 2)).collect();
+    write(&folder, "large.edn", [op(730, "write", "2", 2), reads, op(900_000, "read", "nil", 7)].concat());
+    check(&folder, "large.edn --budget-memory 20MB", 1, "read -> 7 (op 900000)");
+}
+
+#[test]
+fn values_from_before_an_excerpt_do_not_take_the_headline() {
+    let folder = tempfile::tempdir().unwrap();
+    let transactions = ["[:r 1 [9]]", "[:append 2 1] [:append 2 2]", "[:r 2 [2 1]]"];
+    let event =
+        |(index, steps)| format!("{{:index {index}, :type :ok, :f :txn, :value [{steps}], :process 0}}\n");
+    write(&folder, "excerpt.edn", (32_000..).zip(transactions).map(event).collect::<String>());
+    let text = check(&folder, "excerpt.edn", 1, "the file begins at index 32000");
+    assert!(!text.split("index from").next().unwrap().contains("garbage-read on"), "{text}");
+}

@@ -219,7 +219,7 @@ fn wrong_flags_are_refused_with_the_reason() {
         ("ecco", "/bin/sh", &[], "did you mean `echo`?"),
         ("echo", "/bin/sh", &["--nemesis", "reset"], "reset needs TCP, and the nodes of sh use pipes"),
         ("echo", "/bin/sh", &["--topology", "line"], "--topology is for the workload broadcast"),
-        ("lin-kv", "/bin/sh", &["--key-count", "3"], "--key-count is for transactions"),
+        ("lin-kv", "/bin/sh", &["--key-count", "3"], "--key-count is for transactions and kafka"),
         ("echo", "/bin/sh", &["--concurrency", "n"], "a number from 1 to 1000"),
         ("echo", "/bin/sh", &["--availability", "99"], "from 0 to 1"),
     ] {

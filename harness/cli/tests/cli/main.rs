@@ -30,6 +30,8 @@ mod kubernetes;
 mod limits;
 mod machines;
 mod maelstrom;
+mod maelstrom_rules;
+mod class;
 mod operations;
 mod outputs;
 mod parsers;

@@ -41,6 +41,7 @@ fn a_file_of_the_user_in_the_folder_of_results_is_refused_before_the_run() {
         ("merge runs", "index.html"),
         ("merge runs", "junit.xml"),
         ("merge runs", "summary.md"),
+        ("merge runs", "suite.csv"),
     ] {
         let name = format!("site/{file}");
         let folder = folder_with(&[(&name, "mine")]);

@@ -211,10 +211,13 @@ pub enum Event {
         /// The node.
         node: NodeId,
     },
-    /// A node does not read its input fast enough, so the harness drops messages that no fault affects.
-    Overload {
+    /// A node has reached a limit of the harness, which therefore loses a message that no fault affects. What
+    /// follows says nothing about the system.
+    BeyondLimit {
         /// The node.
         node: NodeId,
+        /// What it has done, and the limit.
+        reason: String,
     },
     /// A node wrote a line to its standard output that is not a probe.
     InvalidOutput {

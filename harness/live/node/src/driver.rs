@@ -301,7 +301,12 @@ impl Driver {
         match effect {
             VisibleEffect::Send(to, message) => {
                 let payload = json("a message", self.system.messages, &message)?;
-                self.peers.send(to, &payload, &mut self.counters)
+                match self.peers.send(to, &payload, &mut self.counters) {
+                    Err(error @ NodeError::TooLarge { .. }) => {
+                        self.console.report(&Report::BeyondLimit { reason: error.to_string() })
+                    }
+                    sent => sent,
+                }
             }
             VisibleEffect::Reply(ticket, reply) => {
                 self.server.reply(ticket, &reply.unwrap_or_else(|error| error.to_body()));

@@ -119,6 +119,11 @@ pub enum Report {
     /// The supervisor cannot control the program's clock, syncs or clients any more, and is about to end the
     /// program.
     LostControl,
+    /// The node has dropped a message because of a limit of the harness.
+    BeyondLimit {
+        /// The message, and the limit.
+        reason: String,
+    },
     /// The supervisor could not inject a fault. The program keeps running.
     NotInjected {
         /// The kind of the fault.

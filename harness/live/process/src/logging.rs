@@ -84,12 +84,12 @@ impl<S: Subscriber> Layer<S> for RunLog {
                 name => format!("{name}={value:?}"),
             });
         });
-        let text = secrets::redact(&fields.join(" ")).replace('\n', "\n    ");
+        let text = rashomon_core::inert(&secrets::redact(&fields.join(" ")), false).replace('\n', "\n    ");
         let line =
             format!("{:8.3} {} {text}\n", self.start.elapsed().as_secs_f64(), event.metadata().level());
         // A failure to write the log cannot be logged, and must not stop the run.
         if is_verbose() {
-            let _ = write!(io::stderr(), "{} {}", self.name, rashomon_core::inert(&line, false));
+            let _ = write!(io::stderr(), "{} {line}", self.name);
         }
         if let Some(room) = MAX_BYTES.checked_sub(self.bytes.fetch_add(line.len(), Relaxed)) {
             let line = if line.len() > room { "[cut here: the log has its maximum size]\n" } else { &line };

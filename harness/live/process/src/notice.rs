@@ -28,8 +28,8 @@ pub enum Notice {
         /// The line.
         line: OutputLine,
     },
-    /// A node reads its messages so slowly that further ones are dropped.
-    Overload(NodeId),
+    /// A message of this node, or for it, is lost because of a limit. The text names that limit.
+    BeyondLimit(NodeId, String),
     /// A process of this node ended.
     Exit(NodeId),
     /// A node of a program has gained (`true`) or lost (`false`) leadership. The number says which start of

@@ -110,7 +110,7 @@ impl LiveWorld {
             Notice::Health(node, started, result) => {
                 self.events.push_back(Event::Health { node, started, result });
             }
-            Notice::Overload(node) => self.events.push_back(Event::Overload { node }),
+            Notice::BeyondLimit(node, reason) => self.events.push_back(Event::BeyondLimit { node, reason }),
             Notice::Exit(node) => self.exited.push(node),
             Notice::Leads(node, incarnation, leads) => {
                 if self.nodes[node].is_current(incarnation) {
@@ -161,6 +161,7 @@ impl LiveWorld {
                 node.has_lost_control = true;
                 self.events.push_back(Event::LostControl { node: id });
             }
+            Report::BeyondLimit { reason } => self.events.push_back(Event::BeyondLimit { node: id, reason }),
             Report::NotInjected { kind, reason } => self.operations.impacts.add_failure(kind, id, reason),
             Report::Prepared => self.checks.start(node, &self.backends),
             Report::Ready => {

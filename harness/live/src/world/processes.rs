@@ -80,8 +80,7 @@ impl LiveWorld {
             let ending = format!("was not ready within {limit}");
             let missing =
                 self.checks.give_up(node).or_else(|| self.backends.of(node).health(&self.nodes[node])?.err());
-            let missing =
-                missing.or_else(|| self.config.pipes.map(|_| "it did not answer `init`".to_owned()));
+            let missing = missing.or_else(|| Some(self.config.pipes?.why_not_ready().to_owned()));
             let reason = missing.map_or(ending.clone(), |missing| format!("{ending}: {missing}"));
             self.nodes[node].was_stuck_in_start = self.is_stuck_in_start(node);
             let report = self.nodes[node].abort(&reason).unwrap_or_else(|| reason + &self.last_output(node));

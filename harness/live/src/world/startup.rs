@@ -281,9 +281,14 @@ impl LiveWorld {
         self.backends.programs.check_jobs()?;
         if let Some((node, reason)) = self.nodes.iter().find_map(|node| Some((node.id, failed_start(node)?)))
         {
+            let reason =
+                self.config.program.as_ref().map(|program| program.with_cause(&reason)).unwrap_or(reason);
             return Err(self.config.error_with_advice(node, reason));
         }
         for event in &self.events {
+            if let Event::BeyondLimit { node, reason } = event {
+                return Err(WorldError::Node { node: *node, reason: reason.clone() });
+            }
             if let Event::InvalidOutput { node, line } = event {
                 let end = match self.config.pipes {
                     Some(_) => format!("wrote an invalid line to its standard output: {line}"),

@@ -20,7 +20,7 @@ tests![
     a_duplicated_message_arrives_twice,
     a_delayed_message_is_overtaken,
     messages_of_other_programs_are_dropped: check_loopback,
-    a_message_that_is_too_large_ends_the_node,
+    a_message_that_is_too_large_is_beyond_the_limits,
     a_connection_carries_megabytes_in_order,
     a_restart_breaks_a_connection,
     the_trace_has_the_fate_of_each_message,
@@ -148,14 +148,14 @@ fn messages_of_other_programs_are_dropped() {
     assert!(!cluster.events.iter().any(|event| format!("{event:?}").contains("unwanted")));
 }
 
-fn a_message_that_is_too_large_ends_the_node() {
+fn a_message_that_is_too_large_is_beyond_the_limits() {
     let mut cluster = TestCluster::start(2);
     cluster.begin(1, &json!({"type": "broadcast", "value": "x".repeat(9000)}));
-    let report = cluster.wait("crash", |event| match event {
-        Event::Crash { node: NodeId(1), report } => Some(report.clone()),
+    let reason = cluster.wait("the limit", |event| match event {
+        Event::BeyondLimit { node: NodeId(1), reason } => Some(reason.clone()),
         _ => None,
     });
-    assert!(report.contains("too large for a frame"), "{report}");
+    assert!(reason.contains("too large for a frame"), "{reason}");
 }
 
 fn connected_pair() -> TestCluster {

@@ -33,6 +33,7 @@ pub struct PlanFile {
     ///
     /// Several Compose files are merged: `compose.yaml,ci.yaml`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[arg(value_parser = system_argument())]
     pub system: Option<String>,
     /// The number of nodes.
     ///
@@ -202,4 +203,20 @@ pub struct Simulation {
     #[serde(with = "humantime_serde", skip_serializing_if = "Option::is_none")]
     #[schemars(with = "Option<String>")]
     pub backoff_at: Option<Duration>,
+}
+
+/// Parses the name or file of a system. A file name that is not UTF-8 is marked, and fails only that system.
+#[cfg(feature = "cli")]
+pub fn system_argument() -> impl clap::builder::TypedValueParser<Value = String> {
+    use clap::builder::{OsStringValueParser, TypedValueParser};
+    OsStringValueParser::new().map(|word| {
+        let mut text = String::new();
+        for chunk in word.as_encoded_bytes().utf8_chunks() {
+            text.push_str(chunk.valid());
+            text.extend(
+                chunk.invalid().iter().map(|byte| format!("{}{byte:02X}", char::REPLACEMENT_CHARACTER)),
+            );
+        }
+        text
+    })
 }

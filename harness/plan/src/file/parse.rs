@@ -37,7 +37,9 @@ fn deserialize<T: DeserializeOwned>(origin: &str, text: &str, is_json: bool) -> 
     }
     toml::from_str(text).map_err(|cause| {
         let line = cause.span().map(|span| line_at(text, span.start));
-        PlanError { origin: origin.to_owned(), line, reason: without_rust_types(cause.message()) }
+        let hint = cause.span().and_then(|span| text::odd_space(text, span.start));
+        let reason = without_rust_types(cause.message()) + &hint.map_or_default(|hint| format!("; {hint}"));
+        PlanError { origin: origin.to_owned(), line, reason }
     })
 }
 

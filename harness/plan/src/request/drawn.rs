@@ -67,6 +67,9 @@ pub(super) fn fit(mut drawn: PlanFile, asked: &Layers, system: &System, mode: Mo
         drawn = with_liveness(drawn, system);
     }
     let nodes = asked.get(|fields| fields.nodes).value;
+    if nodes.is_some_and(|nodes| !fits(system, nodes, &drawn)) {
+        drawn.options.clear();
+    }
     let has_sizes =
         nodes.is_some() || has(|fields| fields.time_limit.is_some()) || scenarios.liveness == Some(true);
     if is_plain && !has_faults && !has_load && !has_sizes && workload_options.is_empty() {
@@ -94,8 +97,12 @@ fn small_cluster(drawn: &PlanFile, system: &System) -> Option<u16> {
     let profile = Profile::of(drawn.seed?);
     let (_, nodes) =
         [(Feature::OneNode, 1), (Feature::TwoNodes, 2)].into_iter().find(|(size, _)| profile.has(*size))?;
-    // The randomly chosen options may need more nodes, for example if they make some nodes observers.
-    let setup = system.setup(nodes, &drawn.options)?;
-    (nodes < system.nodes && system.tolerates.is_none_or(|tolerates| tolerates(&setup).is_ok()))
-        .then_some(nodes)
+    (nodes < system.nodes && fits(system, nodes, drawn)).then_some(nodes)
+}
+
+/// Whether the system runs with this many nodes and the drawn options. Those may need more nodes, for example
+/// if they make some nodes observers.
+fn fits(system: &System, nodes: u16, drawn: &PlanFile) -> bool {
+    let setup = system.setup(nodes, &drawn.options);
+    setup.is_some_and(|setup| system.tolerates.is_none_or(|tolerates| tolerates(&setup).is_ok()))
 }

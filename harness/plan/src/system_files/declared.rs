@@ -36,6 +36,7 @@ pub(super) fn of(program: &Program) -> ProgramInfo {
         needs_tun: !capabilities.loopback,
         needs_loopback: !capabilities.tun,
         speaks_maelstrom: program.client.maelstrom().is_some(),
+        is_strict: program.client.maelstrom().is_some_and(|client| client.is_strict),
         has_settle: program.has_settle,
         has_hosts: roles.iter().any(|role| !role.launch.addresses().is_empty()),
         has_pods: program.has_pods(),

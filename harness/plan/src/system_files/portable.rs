@@ -14,7 +14,7 @@ use crate::registry::{split_files, split_variant};
 use crate::{Machine, Plan, PlanError, PlanFile};
 
 /// The file name of the plan that `shrink` writes. The folder of a run of that plan lies beside it.
-pub const SHRUNK_PLAN: &str = "shrunk-plan.json";
+pub const SHRUNK_PLAN: &str = rashomon_results::store::OwnFile::ShrunkPlan.name();
 /// The name of the copy of a workload's input.
 const INPUT: &str = "input.txt";
 /// Maximum number of files in a note.

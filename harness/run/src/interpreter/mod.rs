@@ -77,7 +77,7 @@ pub enum InterpreterError {
     /// advice.
     #[error("{0}")]
     Refused(String),
-    /// A reply exceeds a limit of the harness. The history up to that reply is still checked.
+    /// A reply or a message exceeds a limit of the harness. The history up to there is still checked.
     #[error("{0}")]
     BeyondLimit(String),
 }

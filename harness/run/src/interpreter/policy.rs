@@ -46,6 +46,8 @@ pub(crate) struct Policy<'a> {
     pub(crate) has_one_deadline: bool,
     /// Whether the harness would notice the end of any node's process.
     pub(crate) observes_processes: bool,
+    /// Whether a final read that lacks data is repeated only as Maelstrom would repeat it.
+    pub(crate) has_maelstroms_times: bool,
     /// Names the setting for the recovery timeout, for the end of a message.
     pub(crate) timeout_key: &'static str,
     /// The system file, which describes requests and the first start.
@@ -67,6 +69,7 @@ impl Policy<'_> {
     pub(super) fn new(plan: &Plan, is_by_hand: bool) -> Policy<'_> {
         let kind = &plan.system.kind;
         let system_file = kind.external();
+        let has_file = kind.is_program() && !plan.system.conventions().lacks_system_file;
         Policy {
             is_by_hand,
             shell_timeouts: if kind.is_program() { 1 } else { SHELL_TIMEOUTS },
@@ -91,7 +94,8 @@ impl Policy<'_> {
             always_checks_at_end: kind.is_program(),
             has_one_deadline: kind.is_program(),
             observes_processes: !matches!(kind, SystemKind::Service) && !plan.system.declared.has_hosts,
-            timeout_key: if kind.is_program() { " (`recovery-timeout`)" } else { "" },
+            has_maelstroms_times: plan.system.declared.is_strict,
+            timeout_key: if has_file { " (`recovery-timeout`)" } else { "" },
             system_file,
         }
     }

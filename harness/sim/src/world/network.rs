@@ -29,8 +29,8 @@ pub(super) fn fate_names(config: &Config, link: Link, fate: &Fate) -> Vec<String
 const MAX_MESSAGE: usize = 8 * 1024 - 64;
 
 impl SimWorld {
-    /// Sends a message between nodes. Returns an error if the receiver is invalid, or if the message is too
-    /// large or does not survive its encoding.
+    /// Sends a message between nodes. Returns an error if the receiver is invalid, or if the message does not
+    /// survive its encoding.
     pub(super) fn send(&mut self, from: NodeId, to: NodeId, message: AnyValue) -> Result<(), String> {
         if from == to || to.0 == 0 || usize::from(to.0) > self.machines.len() {
             return Err(format!("the node sends to {to}, which is not another node of the cluster"));
@@ -41,11 +41,13 @@ impl SimWorld {
             let text = || String::from_utf8_lossy(&bytes);
             if bytes.len() > MAX_MESSAGE {
                 let beginning: String = text().chars().take(60).collect();
-                return Err(format!(
+                let reason = format!(
                     "a message of {} bytes to {to} is too large without `Links::Tcp`, where the limit is \
                      {MAX_MESSAGE}: {beginning}",
                     bytes.len()
-                ));
+                );
+                self.events.push_back(Event::BeyondLimit { node: from, reason });
+                return Ok(());
             }
             (self.system.messages.decode)(&bytes).map_err(|error| {
                 format!("a message does not survive its own encoding: {error}: {}", text())

@@ -112,6 +112,7 @@ fn parse_variant(
         notes: notes.chain(suite::unused_templates(&roles, tests.as_ref())).collect(),
         tests,
         new_command: None,
+        executable: None,
         summary: file
             .read("summary", public)?
             .unwrap_or_else(|| "a program that a system file describes".to_owned()),

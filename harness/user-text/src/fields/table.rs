@@ -25,14 +25,20 @@ impl Source<'_> {
             line_ends: self.text.match_indices('\n').map(|(at, _)| at).collect(),
             scope: Rc::default(),
         };
-        let document = DeTable::parse(self.text).map_err(|error| ProgramError {
-            origin: self.origin.to_owned(),
-            line: Some(parser.line(error.span().unwrap_or_default().start)),
+        let document = DeTable::parse(self.text).map_err(|error| {
+            let offset = error.span().unwrap_or_default().start;
             // The parser does not name its limit.
-            reason: error
+            let reason = error
                 .message()
                 .replace('\n', ", ")
-                .replace("max recursion depth met", "the limit is 80 levels"),
+                .replace("max recursion depth met", "the limit is 80 levels");
+            let hint =
+                rashomon_core::text::odd_space(self.text, offset).map_or_default(|hint| format!("; {hint}"));
+            ProgramError {
+                origin: self.origin.to_owned(),
+                line: Some(parser.line(offset)),
+                reason: reason + &hint,
+            }
         })?;
         parser.field("", 0, &DeValue::Table(document.into_inner())).table("the file")
     }

@@ -6,7 +6,7 @@
 
 use std::time::Duration;
 
-use rashomon_core::{Anomaly, FaultKind, HeldCall, Kind, Op, OrderBy, Time};
+use rashomon_core::{Anomaly, FaultKind, HeldCall, Kind, Op, OrderBy, SmallMap, Time};
 use rashomon_results::Blame;
 use rashomon_results::measurement::Recovery;
 
@@ -128,11 +128,19 @@ impl Triage<'_> {
     }
 }
 
-/// The calls that were held in a window or just before it. Those that ended nearest to its end come first.
+/// The calls that were held in a window or just before it. The longest hold of each thread comes first, since
+/// that lets most happen behind its back. Otherwise those come first that ended nearest to the window's end.
 pub(super) fn held_between(faults: &[InjectedFault], from: Time, until: Time) -> Vec<HeldCall> {
     let all = faults.iter().flat_map(|fault| &fault.held);
     let mut held: Vec<_> =
         all.filter(|call| call.from <= until && call.until + HELD_BEFORE >= from).collect();
     held.order_by_key(|call| call.until.0.abs_diff(until.0));
-    held.into_iter().take(MAX_HELD).cloned().collect()
+    let mut longest = SmallMap::<_, &HeldCall>::new();
+    for call in &held {
+        let other = longest.entry((call.node, call.thread)).or_insert(call);
+        *other = std::cmp::max_by_key(*call, *other, |call| call.until.since(call.from));
+    }
+    let (first, others): (Vec<_>, Vec<_>) =
+        held.into_iter().partition(|call| std::ptr::eq(longest[&(call.node, call.thread)], *call));
+    first.into_iter().chain(others).take(MAX_HELD).cloned().collect()
 }

@@ -6,7 +6,7 @@ use std::collections::BTreeSet;
 use rashomon_checkers::custom::MODEL;
 use rashomon_core::{Anomaly, FaultKind, NodePhase, SmallMap, SmallSet, Value};
 use rashomon_plan::KnownEntry;
-use rashomon_results::{VERIFY_FAILED, assertions, cause, failed_test};
+use rashomon_results::{VERIFY_FAILED, assertions, cause, failed_test, last_output};
 
 use super::NO_RECOVERY;
 use super::occurrence::Occurrence;
@@ -208,11 +208,15 @@ pub(super) fn is_specific(found: &Occurrence) -> bool {
     found.checker == assertions::CHECK || found.anomaly.name == "fatal-log"
 }
 
+/// Joins a summary without an error to the last line of the log.
+const LAST_OUTPUT: &str = "; its last output was: ";
+
 /// One line that says how a process ended, with its last error and the origin of that error.
 pub(super) fn crash_summary(found: &Occurrence) -> String {
     let crash = &found.anomaly;
     let Some(error) = last_error(found) else {
-        return format!("{} without an error message", ending(crash));
+        let output = last_output(crash).map_or_default(|line| format!("{LAST_OUTPUT}{line}"));
+        return format!("{} without an error message{output}", ending(crash));
     };
     let earlier = earlier_error(found).map_or_default(|error| format!(" after {error}"));
     let frame = found.origin.as_ref().map_or_default(|origin| format!(" at {}", origin.frame));
@@ -223,7 +227,11 @@ pub(super) fn crash_summary(found: &Occurrence) -> String {
 /// error and then ends for another reason.
 fn crash_pattern(found: &Occurrence) -> String {
     let Some(message) = last_error(found).as_deref().and_then(pattern) else {
-        return regex_lite::escape(&crash_summary(found));
+        let summary = crash_summary(found);
+        let (start, output) = summary.split_once(LAST_OUTPUT).unwrap_or((&summary, ""));
+        // A line with a number is likely a routine entry of the log, which the next crash does not repeat.
+        let is_message = !output.is_empty() && !output.contains(char::is_numeric);
+        return regex_lite::escape(if is_message { &summary } else { start });
     };
     let mut parts = vec![regex_lite::escape(ending(&found.anomaly)) + ": ", message];
     parts.extend(earlier_error(found).and_then(pattern));

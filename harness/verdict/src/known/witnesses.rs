@@ -97,11 +97,11 @@ impl<'h> Witnesses<'h> {
         let position = |event: &Op| all.partition_point(|op| op.index < event.index);
         let mut between = all[position(witness)..position(cited)].iter().copied();
         let precedes = |first: &Op, second: &Op| first.index < self.invocation(second).index;
-        // The adds that such a checker cites do not show that all was well. An earlier read of the same value
-        // may have been correct.
+        // The adds that such a checker cites do not show that all was well. Neither does every read within its
+        // bounds.
         if self.checker == "counter" {
-            let previous = all.iter().copied().rfind(|op| op.f == cited.f && precedes(op, cited));
-            return (previous.unwrap_or(witness), cited);
+            let last_right = detail(anomaly, "last_right").and_then(|index| completion(self.history, index));
+            return (last_right.or(all.first().copied()).unwrap_or(witness), cited);
         }
         let shows = |op: &Op| self.shows(anomaly, cited, op);
         let right = between.clone().rfind(|op| precedes(op, cited) && shows(op) == Some(false));

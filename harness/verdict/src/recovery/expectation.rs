@@ -3,6 +3,8 @@
 //! The user says what is healthy, with `expected-errors`. The same tests apply before the first fault, in
 //! each mix, and after each fault.
 
+use rashomon_plan::Conventions;
+
 use super::{Share, Tally};
 use crate::thresholds::{CHANCE, ERROR_FACTOR, EXPECTED_ERRORS, SHORT_WINDOW, WINDOW};
 
@@ -67,9 +69,18 @@ impl Expectation {
     }
 }
 
-/// The sentence that says how a system file can allow these errors.
-pub(crate) fn advice(results: Tally) -> String {
+/// The largest share that a system file can allow.
+const MAX_EXPECTED: f64 = 0.9;
+
+/// The sentence that says what the user can do about these errors.
+pub(crate) fn advice(results: Tally, conventions: Conventions) -> String {
+    if conventions.may_answer_with_errors {
+        return "A node may answer with an error such as 11, but it must answer. Look at its log".to_owned();
+    }
+    if results.share() > MAX_EXPECTED {
+        return "Look at the logs of the nodes".to_owned();
+    }
     // A multiple of 5% with some room, since the next run has other errors.
-    let percent = ((results.share() * 100.0 * 1.2 / 5.0).ceil() * 5.0).min(90.0);
+    let percent = ((results.share() * 100.0 * 1.2 / 5.0).ceil() * 5.0).min(100.0 * MAX_EXPECTED);
     format!("If such errors are normal, add this line to the system file: expected-errors = \"{percent}%\"")
 }

@@ -8,7 +8,7 @@ use super::*;
 use crate::recovery::Tally;
 use crate::rules::InvariantInfo;
 
-const NEVER_INJECTED: &str = "too little tested: membership was requested and never injected";
+const NEVER_INJECTED: &str = "too little tested: membership was planned and never injected";
 const NO_EFFECT: &str = "too little tested: membership was injected once and never took effect";
 
 /// A run with these kinds of fault. The numbers say how often each was injected and took effect.
@@ -75,7 +75,7 @@ fn each_shortcoming_makes_a_run_unknown_and_is_named() {
             Record { totals: Totals { ok: 0, ..fine().totals }, ..fine() },
             "too little tested: none of 100 ops succeeded",
         ),
-        (with_stops(0), "too little tested: stop was requested and never injected"),
+        (with_stops(0), "too little tested: stop was planned and never injected"),
         (with_stops(2), "too little tested: stop was injected 2 times and never took effect"),
         (Record { ended: Ended::Interrupted, ..fine() }, "interrupted before its end"),
         (Record { ended: Ended::Failed, ..fine() }, "the harness failed before the end"),

@@ -26,8 +26,14 @@ pub(in crate::formats) fn read(
         }
         _ => read_maps(&read_text(allowance.charge(source, 1))?, notation, &mut parser, allowance)?,
     };
-    if !entries.iter().filter_map(|entry| entry.index).is_sorted_by(|one, next| one < next) {
+    let do_indices_grow = entries.iter().filter_map(|entry| entry.index).is_sorted_by(|one, next| one < next);
+    if !do_indices_grow {
         notes.push("the indices of the ops do not grow, and were ignored".to_owned());
+    }
+    let mut next = 0;
+    for entry in &mut entries {
+        let index = entry.index.filter(|_| do_indices_grow).unwrap_or(next);
+        (entry.index, next) = (Some(index), index.saturating_add(1));
     }
     let has_times = entries.iter().all(|entry| entry.has_time || !entry.is_client());
     invocations::complete(&mut entries, notation, &mut notes)?;
@@ -36,7 +42,10 @@ pub(in crate::formats) fn read(
     let candidates =
         (0..).zip(&mut entries).filter_map(|(index, entry)| Some((index, entry.unknown.take()?)));
     let candidates = candidates.collect();
-    let history = History::with_lines(entries.into_iter().map(|entry| entry.op).collect(), &lines)?;
+    // An invocation that was added has the index of its completion.
+    let labels = entries.iter().filter_map(|entry| entry.index).collect();
+    let ops = entries.into_iter().map(|entry| entry.op).collect();
+    let history = History::with_lines(ops, &lines)?.with_labels(labels);
     let mut recording =
         Recording::new(history, format, notes, parser.unknown_fields.left_out().into_iter().collect());
     recording.has_times &= has_times;

@@ -45,6 +45,7 @@ const MAX_EXACT: f64 = 9_007_199_254_740_991.0;
 #[derive(Debug, Serialize)]
 pub(crate) struct Data {
     end: u64,
+    labels: rashomon_core::Labels,
     nodes: SmallMap<NodeId, moments::Node>,
     anomalies: Vec<moments::Window>,
     trails: Vec<moments::Trail>,
@@ -129,6 +130,7 @@ impl Data {
         let (detail, bins, shown) = detail::choose(parts.history, operations, &rows, &marks, &edges, end);
         Data {
             end: micros(end),
+            labels: parts.history.labels().clone(),
             nodes: moments::nodes(parts),
             anomalies: moments::windows(parts),
             trails: moments::trails(trails),

@@ -85,7 +85,7 @@ pub(crate) fn section(parts: &Parts<'_>, packed: &Packed, trails: &Trails) -> Ht
             noscript { p.note { "A script draws the messages and states, and scripts are off." } }
             div.panes {
                 div.pane #messages {
-                    (filters(trails, &parts.noun()))
+                    (filters(trails, parts))
                     div.lanes {}
                     div.diagram tabindex="0" role="listbox" aria-label="Steps" { div.rows {} }
                     div.opened tabindex="0" role="region" aria-label="This step" aria-live="polite" {}
@@ -109,14 +109,14 @@ pub(crate) fn section(parts: &Parts<'_>, packed: &Packed, trails: &Trails) -> Ht
     }
 }
 
-fn filters(trails: &Trails, noun: &str) -> Html {
+fn filters(trails: &Trails, parts: &Parts<'_>) -> Html {
     html! {
         form.bar {
             h3 { "Messages" }
             select name="trail" aria-label="Trail" hidden[trails.all.is_empty()] {
                 option value="" { "Whole run" }
                 @for (position, trail) in trails.all.iter().enumerate() {
-                    option value=(position) { "Trail of " (trail.subject.title(noun)) }
+                    option value=(position) { "Trail of " (trail.subject.title(&parts.noun(), parts.history.labels())) }
                 }
             }
             label title="Steps of a kind that a node takes all the time (r)" {

@@ -37,10 +37,15 @@ impl Card {
         is_marked: impl Fn(usize, &[Value]) -> bool,
     ) -> Option<Card> {
         let op = history.op(invoke)?;
-        Some(Card::new((op, history.partner_of(op)), width, is_marked))
+        Some(Card::new((op, history.partner_of(op)), history.labels(), width, is_marked))
     }
 
-    pub(crate) fn new(pair: Pair<'_>, width: usize, is_marked: impl Fn(usize, &[Value]) -> bool) -> Card {
+    fn new(
+        pair: Pair<'_>,
+        labels: &rashomon_core::Labels,
+        width: usize,
+        is_marked: impl Fn(usize, &[Value]) -> bool,
+    ) -> Card {
         let (invoke, completion) = pair;
         let (outcome, ended) = match completion.map(|op| op.kind) {
             Some(Kind::Ok | Kind::Invoke) => ("ok", "ok"),
@@ -49,8 +54,8 @@ impl Card {
             None => ("info", "no reply"),
         };
         let events = match completion {
-            Some(end) => format!("ops {}–{} · {ended}", invoke.index, end.index),
-            None => format!("op {} · {ended}", invoke.index),
+            Some(end) => format!("ops {}–{} · {ended}", labels.of(invoke.index), labels.of(end.index)),
+            None => format!("op {} · {ended}", labels.of(invoke.index)),
         };
         let done = micro_ops(pair);
         let mut lines: Vec<Line> = match &done {

@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 
+use rashomon_core::Validity;
 use serde::Deserialize;
 
 use super::{Condition, DOCUMENT, FOLDER};
@@ -24,6 +25,16 @@ pub struct Baseline {
     simulated: bool,
     varied: Option<String>,
     pub(super) runs: Vec<EarlierRun>,
+    /// The verdicts on its own relative limits.
+    #[serde(default)]
+    pub(super) limits: Vec<EarlierGate>,
+}
+
+/// The fields of a [`Gate`](super::Gate) that a later comparison needs.
+#[derive(Debug, Deserialize)]
+pub(super) struct EarlierGate {
+    pub(super) limit: String,
+    pub(super) valid: Validity,
 }
 
 /// The fields of a [`MeasuredRun`](super::MeasuredRun) that a later comparison needs.

@@ -161,6 +161,14 @@ impl Comparison {
             complete.map(|run| (name(&run.system, run.value.as_deref(), &run.fault), &run.readings)),
         );
         let mut remarks = vec![format!("The baseline is {}.", baseline.file.display())];
+        if let Some(gate) = baseline.limits.iter().find(|gate| gate.valid == rashomon_core::Validity::Invalid)
+        {
+            remarks.push(format!(
+                "The baseline has itself failed its limit `{}`, so passing here does not undo that change. Name \
+                 the folder of an earlier comparison as --baseline.",
+                describe::clean(&gate.limit, MAX_TEXT)
+            ));
+        }
         if baseline.runs.iter().any(|run| run.options.is_none()) {
             remarks.push("The baseline has not recorded its options, so they may differ.".to_owned());
         }

@@ -50,10 +50,10 @@ impl Subject {
     }
 
     /// `key 3`, `job 7` or `op 16`.
-    pub fn title(&self, noun: &str) -> String {
+    pub fn title(&self, noun: &str, labels: &rashomon_core::Labels) -> String {
         match self {
             Subject::Key(key) => format!("{noun} {}", describe::clean(key, 80)),
-            Subject::Operation(index) => format!("op {index}"),
+            Subject::Operation(index) => format!("op {}", labels.of(*index)),
         }
     }
 }

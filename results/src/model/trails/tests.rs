@@ -24,7 +24,10 @@ fn assert_follows(trails: &Trails, events: &[(Value, &str)]) {
     let mut follower = Follower::new(trails);
     for (event, expected) in events {
         let found = follower.trails_of(&from_value(event.clone()).unwrap());
-        let titles: Vec<_> = found.positions().map(|at| trails.all[at].subject.title("key")).collect();
+        let titles: Vec<_> = found
+            .positions()
+            .map(|at| trails.all[at].subject.title("key", &rashomon_core::Labels::default()))
+            .collect();
         assert_eq!(titles.join(", "), *expected, "{event}");
     }
 }

@@ -46,7 +46,7 @@ impl Coverage {
     pub fn no_effect(&self) -> Problem {
         let text = match self.injected {
             _ if self.unfinished > 0 => format!("had begun, but {}", Coverage::UNFINISHED),
-            0 => "was requested and never injected".to_owned(),
+            0 => "was planned and never injected".to_owned(),
             1 => "was injected once and never took effect".to_owned(),
             count => format!("was injected {count} times and never took effect"),
         };

@@ -25,7 +25,7 @@ impl RunVerdict {
         } else if let Some(finding) = self.story() {
             (Status::Invalid, vec![finding.sentence.clone()])
         } else if !doubts.is_empty() {
-            (Status::Unknown, doubts)
+            (Status::Unknown, without_repeated_labels(doubts))
         } else if !self.findings.is_empty() {
             (Status::Known, self.findings.iter().map(|finding| finding.signature.clone()).collect())
         } else {
@@ -74,4 +74,15 @@ impl Status {
         let worst = runs.max_by_key(|(status, is_vacuous)| (!is_vacuous, *status));
         worst.map_or_default(|(status, _)| status)
     }
+}
+
+/// Leaves out the label of each reason for an unknown verdict that has the same one as the reason before it.
+fn without_repeated_labels(mut reasons: Vec<String>) -> Vec<String> {
+    const LABEL: &str = "too little tested: ";
+    for position in (1..reasons.len()).rev() {
+        if reasons[position - 1].starts_with(LABEL) && reasons[position].starts_with(LABEL) {
+            reasons[position].drain(..LABEL.len());
+        }
+    }
+    reasons
 }

@@ -1,6 +1,6 @@
 //! The evidence of a violation: the operations of its anomalies, and lines of logs.
 
-use rashomon_core::{Anomaly, Class, HARNESS_LOG_PREFIX, History, NodeNames, Validity, Verdict};
+use rashomon_core::{Anomaly, Class, HARNESS_LOG_PREFIX, History, NodeNames, Op, Validity, Verdict};
 use serde_json::Value;
 
 use super::page::{Page, Style};
@@ -156,6 +156,8 @@ impl Page {
             return;
         }
         let impossible = describe::impossible(anomaly, &core);
+        let core = describe::with_context(history, anomaly, &core);
+        let when = |op: &Op| describe::when(op, history.labels(), context.has_times);
         let mut table = Table::new(&[
             ("index", Align::Right),
             ("from", Align::Right),
@@ -165,22 +167,25 @@ impl Page {
             ("operation", Align::Left),
         ]);
         let limit = if self.is_verbose { MAX_EVENTS } else { MAX_EVENTS / 2 };
-        let kept = describe::essential(anomaly, &core, &impossible, limit);
+        let kept = describe::essential(anomaly, &core, &impossible, history.labels(), limit);
         for (invoke, completion) in &kept {
             let is_marked = impossible.contains(&invoke.index);
             let node = describe::node((invoke, *completion));
             let (action, result) = describe::as_evidence(invoke, *completion, anomaly);
             let has_error = completion.is_some_and(|op| op.error.is_some());
             let result = if has_error { context.names.apply(&result) } else { result };
+            let elsewhere =
+                invoke.key.as_ref().filter(|key| anomaly.key.as_ref().is_some_and(|own| own != *key));
             let operation = format!(
-                "{action} -> {result}{}",
+                "{action} -> {result}{}{}",
+                describe::on_key(context.noun, elsewhere),
                 if is_marked { "\u{a0}\u{a0}\u{a0}<--\u{a0}impossible" } else { "" }
             );
             table.marked_row(
                 vec![
-                    invoke.index.to_string(),
-                    describe::when(invoke, context.has_times),
-                    completion.map_or_else(|| "...".to_owned(), |op| describe::when(op, context.has_times)),
+                    history.labels().of(invoke.index).to_string(),
+                    when(invoke),
+                    completion.map_or_else(|| "...".to_owned(), when),
                     invoke.process.to_string(),
                     describe::clean(&context.names.apply(node.unwrap_or("-")), 20),
                     operation,
@@ -192,6 +197,9 @@ impl Page {
         self.lines.extend(table.lines(4, self.width, paint, |line| paint.validity(Validity::Invalid, line)));
         if kept.len() < core.len() {
             self.line(format!("    and {} more operations", core.len() - kept.len()));
+        }
+        if let Some(needs) = describe::needs(anomaly) {
+            self.bullet("  ", &needs);
         }
     }
 }

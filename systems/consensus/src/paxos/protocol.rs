@@ -257,12 +257,9 @@ impl Value {
     /// An upper bound of the value's length as JSON. The bound is tight for long keys: an overestimate would
     /// split promises into more parts, and each part costs a round trip.
     fn bytes(&self) -> usize {
-        let escaped = |byte: u8| if byte < b' ' || byte == b'"' || byte == b'\\' { 6 } else { 1 };
         match &self.operation {
             Operation::Noop | Operation::Read => 96,
-            Operation::Run(Proposal { command, .. }) => {
-                256 + command.key().bytes().map(escaped).sum::<usize>()
-            }
+            Operation::Run(Proposal { command, .. }) => 256 + rashomon_kit::kv::escaped_length(command.key()),
         }
     }
 }
@@ -334,7 +331,7 @@ mod tests {
     #[test]
     fn the_json_of_a_value_is_not_longer_than_its_bound() {
         let length = |value: &Value| serde_json::to_string(value).unwrap().len() + 1;
-        let full = largest(&"\u{1}".repeat(LONGEST_KEY));
+        let full = largest(&"\u{1}".repeat(LONGEST_KEY / 6));
         let mixed = largest(&"é\"\\x".repeat(50));
         assert!(largest(&"x".repeat(LONGEST_KEY)).bytes() <= 2 * LONGEST_KEY);
         for value in [&full, &mixed, &largest("x"), &Value { operation: Operation::Read, ..full.clone() }] {

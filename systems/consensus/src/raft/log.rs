@@ -266,7 +266,7 @@ mod tests {
     fn a_batch_fits_into_a_message_and_is_never_empty() {
         let mut log = log(&[]);
         for number in 0..100 {
-            let command = Command::Write { key: "\u{1}".repeat(LONGEST_KEY), value: number };
+            let command = Command::Write { key: "\u{1}".repeat(LONGEST_KEY / 6), value: number };
             log.push(Entry { term: Term(1), payload: Payload::Run(Proposal { id: None, command }) });
         }
         let batch = log.batch(Index(3), 64);

@@ -32,7 +32,9 @@ pub use digest::{Digest, Hasher};
 pub use fingerprint::{Excerpt, Fingerprint};
 pub use machine::{Answer, Applied, Machine};
 pub use page::{Page, Row};
-pub use request::{Ask, Command, LONGEST_KEY, Proposal, Query, Reply, Request, key};
+pub use request::{
+    Ask, Command, LONGEST_KEY, Proposal, Query, Reply, Request, escaped_length, key, key_bytes,
+};
 pub use rows::{LastRequest, Register};
 pub use snapshot::{Chunk, Item, RestoreError};
 pub use table::Table;

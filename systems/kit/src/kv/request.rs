@@ -9,8 +9,18 @@ use serde::{Deserialize, Deserializer, Serialize};
 
 use super::Hasher;
 
-/// The longest key, in bytes. A command with such a key fits into a message, whatever escapes JSON needs.
-pub const LONGEST_KEY: usize = 256;
+/// The longest key, in bytes of JSON. A command with such a key fits into a message.
+pub const LONGEST_KEY: usize = 1536;
+
+/// The length of a key as JSON, if each escape takes six bytes.
+pub fn escaped_length(key: &str) -> usize {
+    key.bytes().map(|byte| if byte < b' ' || byte == b'"' || byte == b'\\' { 6 } else { 1 }).sum()
+}
+
+/// An upper bound of the [`escaped_length`] of an allowed key, which is quicker to compute.
+pub fn key_bytes(key: &str) -> usize {
+    (6 * key.len()).min(LONGEST_KEY)
+}
 
 /// A change of the state.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -208,10 +218,10 @@ pub fn key<'de, D: Deserializer<'de>>(deserializer: D) -> Result<String, D::Erro
         Key::Text(text) => text,
         Key::Number(number) => number.to_string(),
     };
-    if key.len() > LONGEST_KEY {
+    let length = escaped_length(&key);
+    if length > LONGEST_KEY {
         return Err(D::Error::custom(format!(
-            "a key of {} bytes; the longest allowed has {LONGEST_KEY}",
-            key.len()
+            "a key of {length} bytes; the longest allowed has {LONGEST_KEY}"
         )));
     }
     Ok(key)

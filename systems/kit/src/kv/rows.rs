@@ -15,9 +15,9 @@ impl Row for Register {
         &self.0
     }
 
-    /// A byte of a key takes at most six, and a number at most twenty.
+    /// A number takes at most twenty.
     fn bytes(&self) -> usize {
-        26 + 6 * self.0.len()
+        26 + super::key_bytes(&self.0)
     }
 
     fn digest(&self) -> Digest {

@@ -4,7 +4,7 @@ use serde::{Deserialize, Serialize};
 use thiserror::Error;
 
 use super::machine::{Answer, Machine};
-use super::{LONGEST_KEY, LastRequest, Page, Register};
+use super::{LONGEST_KEY, LastRequest, Page, Register, escaped_length, key_bytes};
 
 /// A part of the state that can be restored on its own.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -61,8 +61,8 @@ impl Item {
     /// An upper bound of the length of its JSON. A byte of a key takes at most six, a number at most twenty.
     fn bytes(&self) -> usize {
         match self {
-            Item::Register { key, .. } => 64 + 6 * key.len(),
-            Item::Elements { key, elements } => 64 + 6 * key.len() + 21 * elements.len(),
+            Item::Register { key, .. } => 64 + key_bytes(key),
+            Item::Elements { key, elements } => 64 + key_bytes(key) + 21 * elements.len(),
             Item::Session { .. } => 160,
             Item::Registers(page) => 64 + page.bytes(),
             Item::Sessions(page) => 64 + page.bytes(),
@@ -110,8 +110,10 @@ impl Machine {
     pub fn extend<'a>(&mut self, items: impl IntoIterator<Item = &'a Item>) -> Result<(), RestoreError> {
         for item in items {
             match item {
-                Item::Register { key, .. } | Item::Elements { key, .. } if key.len() > LONGEST_KEY => {
-                    return Err(RestoreError::LongKey(key.len()));
+                Item::Register { key, .. } | Item::Elements { key, .. }
+                    if escaped_length(key) > LONGEST_KEY =>
+                {
+                    return Err(RestoreError::LongKey(escaped_length(key)));
                 }
                 Item::Register { key, value } => self.set_register(key, *value),
                 Item::Elements { key, elements } => {
@@ -176,7 +178,7 @@ mod tests {
 
     #[test]
     fn the_fullest_chunk_fits_into_a_message() {
-        let key = "\u{1}".repeat(LONGEST_KEY);
+        let key = "\u{1}".repeat(LONGEST_KEY / 6);
         let mut commands: Vec<(u64, Command)> = (0..1000)
             .map(|element| (element as u64, Command::Add { key: key.clone(), element: i64::MIN + element }))
             .collect();

@@ -101,7 +101,7 @@ fn json_bytes(key: &str, elements: &Elements) -> usize {
     let ends = elements.first().into_iter().chain(elements.last());
     let largest = ends.map(|element| element.unsigned_abs()).max().unwrap_or(0);
     let digits = largest.checked_ilog10().unwrap_or(0) as usize + 1;
-    r#"["",[]],"#.len() + 6 * key.len() + elements.len() * (digits + "-,".len())
+    r#"["",[]],"#.len() + rashomon_kit::kv::key_bytes(key) + elements.len() * (digits + "-,".len())
 }
 
 #[cfg(test)]

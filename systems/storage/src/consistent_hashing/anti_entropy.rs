@@ -68,7 +68,7 @@ impl RingNode {
         let (mut lists, mut list, mut bytes) = (Vec::new(), Vec::new(), 0);
         for key in keys {
             let Some(object) = self.copies.objects.get(key) else { continue };
-            bytes += 6 * key.len() + 32 * (object.seen.len() + 4);
+            bytes += rashomon_kit::kv::key_bytes(key) + 32 * (object.seen.len() + 4);
             if bytes > cx.limit(MESSAGE_BYTES, 1000) {
                 lists.push(std::mem::take(&mut list));
                 bytes = 0;

@@ -91,7 +91,7 @@ impl RingNode {
             if !takes_over(key) {
                 continue;
             }
-            bytes += 6 * key.len() + object.bytes();
+            bytes += rashomon_kit::kv::key_bytes(key) + object.bytes();
             if bytes > cx.limit(MESSAGE_BYTES, 1000) && !objects.is_empty() {
                 more = true;
                 break;

@@ -15,7 +15,7 @@ use rashomon_checkers::formats::{EventCounts, Format, Reading, Recording, reads_
 use rashomon_checkers::isolation::Level;
 use rashomon_checkers::{
     Budget, Question, StreamedVerdict, assumptions, doubt_about_nil, excerpt, isolation, out_of_memory,
-    suggest_initial,
+    proofs, suggest_initial,
 };
 use rashomon_core::shell::quoted;
 use rashomon_core::{Cause, History, Origin, Time, Validity, Verdict};
@@ -245,7 +245,9 @@ fn check_history(
             history::check_large(source, content, arguments.format, &question, streaming, budget, bar)
         })?;
         let large = large.and_then(|(streamed, reading)| Some((in_order(streamed, arguments)?, reading)));
-        Ok(large.map(|(streamed, reading)| checked_stream(arguments, &timer, streamed, *opening, reading)))
+        Ok(large.map(|(streamed, reading)| {
+            checked_stream(arguments, &question, &timer, streamed, *opening, reading)
+        }))
     };
     let streaming = if arguments.report.is_some() { Streaming::IfLargeForReport } else { Streaming::IfLarge };
     let mut checked = match stream(streaming)? {
@@ -331,10 +333,11 @@ fn checked_recording(
     reading: Duration,
 ) -> Result<Checked, InputFailure> {
     let timer = Timer::start(arguments.budget);
-    let verdict =
+    let mut verdict =
         timer.with_budget(bytes, |budget| check_in_order(&mut recording, arguments, question, budget))?;
     let checking = timer.started.elapsed();
     let Recording { mut history, format, mut notes, left_out, has_times, .. } = recording;
+    notes.extend(explain(&mut verdict, format, question, &history));
     // The other formats leave out the same of every file, and have a note on that.
     notes.extend(left_out.iter().filter(|_| format.is_timed()).map(|what| format!("left out: {what}")));
     let totals = Totals::of(&history);
@@ -343,7 +346,7 @@ fn checked_recording(
     history.ops().iter().for_each(|op| errors.add(op));
     // Drawing a whole history takes about as long as reading it.
     if arguments.report.is_some() && timer.limit.saturating_sub(checking) < reading {
-        history = excerpt(&verdict, &history)?;
+        history = excerpt(&verdict, &history)?.with_labels(history.labels().clone());
     }
     let left_out = totals.ops - history.pairs().count() as u64;
     let (exhausted, levels) = (timer.exhausted(&verdict), levels(arguments, &verdict));
@@ -361,6 +364,13 @@ fn checked_recording(
         reading,
         checking,
     })
+}
+
+/// Prepares a verdict for a reader who has the file at hand. Returns a note for that reader, if there is one.
+fn explain(verdict: &mut Verdict, format: Format, question: &Question, history: &History) -> Option<String> {
+    rashomon_checkers::complete_proofs(verdict, format, question, history);
+    proofs::cite_labels(verdict, history.labels());
+    proofs::doubt_old_values(verdict, history)
 }
 
 /// Checks the history in the chosen event order. By default, line order and time order must give the same
@@ -445,13 +455,15 @@ fn check_in_order(
 /// Builds the result of a streaming check.
 fn checked_stream(
     arguments: &CheckArguments,
+    question: &Question,
     timer: &Timer,
     streamed: StreamedVerdict,
     opening: Duration,
     reading: Duration,
 ) -> Checked {
-    let StreamedVerdict { verdict, format, counts, excerpt } = streamed;
-    let EventCounts { ops, ok, fail, last, first_ok, notes, has_times, errors, .. } = counts;
+    let StreamedVerdict { mut verdict, format, counts, excerpt } = streamed;
+    let EventCounts { ops, ok, fail, last, first_ok, mut notes, has_times, errors, .. } = counts;
+    notes.extend(explain(&mut verdict, format, question, &excerpt));
     let checking = timer.started.elapsed().saturating_sub(reading);
     let totals =
         Totals { ops, ok, fail, info: ops - ok - fail, duration: last, first_ok, ..Totals::default() };

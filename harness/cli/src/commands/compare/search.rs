@@ -82,6 +82,7 @@ impl<'a> Searches<'a> {
             shard: Shard::WHOLE,
             replay: None,
             only: &[],
+            fresh_seed: crate::input::plan::fresh_seed(),
             own: CommandLine::default(),
         }
     }

@@ -47,7 +47,13 @@ fn translated(arguments: &MaelstromTestArguments) -> Result<CommandLine, String>
         ("latency-dist", (arguments.latency > 0).then(|| arguments.latency_dist.clone())),
         ("topology", arguments.topology.clone()),
         ("settle", workload.settles.then(|| time(arguments.settle))),
+        ("strict", Some(true.to_string())),
     ];
+    // Maelstrom's checker of echoes takes each one without a reply for an error.
+    let availability = match workload.name {
+        "echo" => Some("total".to_owned()),
+        _ => arguments.availability.map(|share| share.to_string()),
+    };
     let options = [
         (MixOption::Keys, arguments.key_count),
         (MixOption::TransactionLength, arguments.max_txn_length),
@@ -68,7 +74,7 @@ fn translated(arguments: &MaelstromTestArguments) -> Result<CommandLine, String>
         .with([format!("--nemesis={}", arguments.nemesis)])
         .with_flag("--nemesis-interval", time(arguments.nemesis_interval))
         .with_each("--isolation", arguments.consistency_models)
-        .with_each("--availability", arguments.availability)
+        .with_each("--availability", availability)
         .with_each("--set", settings.chain(options))
         .with_each("--seed", arguments.seed)
         .with_each("--seeds", arguments.seeds)
@@ -80,15 +86,18 @@ fn check_flags(arguments: &MaelstromTestArguments, workload: Workload) -> Result
     if arguments.topology.is_some() && workload.name != "broadcast" {
         return Err(format!("--topology is for the workload broadcast; {} has none", workload.alias));
     }
-    let of_transactions = [
-        ("--consistency-models", arguments.consistency_models.is_some()),
-        ("--key-count", arguments.key_count.is_some()),
-        ("--max-txn-length", arguments.max_txn_length.is_some()),
-        ("--max-writes-per-key", arguments.max_writes_per_key.is_some()),
+    let has_transactions = workload.alias.starts_with("txn-");
+    let transactions = ("transactions", has_transactions);
+    let and_kafka = ("transactions and kafka", has_transactions || workload.name == "kafka");
+    let flags = [
+        ("--consistency-models", arguments.consistency_models.is_some(), transactions),
+        ("--key-count", arguments.key_count.is_some(), and_kafka),
+        ("--max-txn-length", arguments.max_txn_length.is_some(), transactions),
+        ("--max-writes-per-key", arguments.max_writes_per_key.is_some(), and_kafka),
     ];
-    match of_transactions.iter().find(|(_, is_given)| *is_given && !workload.alias.starts_with("txn-")) {
-        Some((flag, _)) => {
-            Err(format!("{flag} is for transactions; the workload {} has none", workload.alias))
+    match flags.iter().find(|(_, is_given, (_, applies))| *is_given && !applies) {
+        Some((flag, _, (purpose, _))) => {
+            Err(format!("{flag} is for {purpose}, and not for the workload {}", workload.alias))
         }
         None => Ok(()),
     }

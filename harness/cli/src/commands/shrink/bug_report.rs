@@ -8,21 +8,14 @@ use rashomon_live::command::Recipe;
 use rashomon_plan::system_files::portable::SHRUNK_PLAN;
 use rashomon_plan::{Plan, registry};
 use rashomon_report::BugReport;
-use rashomon_results::store::{check_own, document};
-use rashomon_results::{RunFolder, StoreError};
+use rashomon_results::RunFolder;
+use rashomon_results::store::{OwnFile, document};
 use rashomon_search::shrink::live::{history, sentence};
 
 use super::{Summary, repeat_command};
 
 /// Replaces the path of the run's folder in a bug report, since the real path means nothing to its readers.
 const RUN: &str = "/tmp/run";
-
-const FILE: &str = "bug-report.md";
-
-/// Fails if the folder `out` has a bug report of the user. Ours always has the shrunk plan beside it.
-pub(super) fn check(out: &Path) -> Result<(), StoreError> {
-    check_own(&out.join(FILE), |_| out.join(SHRUNK_PLAN).exists())
-}
 
 /// Describes a failed run of the shrunk plan, or the `original` run if there is none.
 pub(super) fn write(summary: &Summary, plan: &Plan, original: &Path) -> anyhow::Result<PathBuf> {
@@ -61,7 +54,7 @@ pub(super) fn write(summary: &Summary, plan: &Plan, original: &Path) -> anyhow::
     };
     let text = report.render(&run, &history(&run)?).context("the run for the bug report cannot be read")?;
     let text = text.replace(&*std::path::absolute(run.path())?.to_string_lossy(), RUN);
-    let file = summary.file.with_file_name(FILE);
+    let file = summary.file.with_file_name(OwnFile::BugReport.name());
     document::write_whole(&file, rashomon_user_text::secrets::redact(&text).as_bytes())?;
     Ok(file)
 }

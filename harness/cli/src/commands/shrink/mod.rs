@@ -10,13 +10,14 @@ use std::time::Duration;
 use clap::Args;
 use rashomon_plan::{Environment, Nemesis, Plan};
 use rashomon_results::counted;
+use rashomon_results::store::OwnFile;
 use rashomon_search::shrink::live::{Budget, Original, Reduction, Runner, sentence, shrink};
 use serde_json::{Value, json};
 
 use crate::driver::Driver;
 use crate::exit::{CommandError, Exit};
 use crate::input::plan::{command_of_file, resolved};
-use crate::output::destination::{claim_folder_of_runs, wrong_folder};
+use crate::output::destination::{claim_files, claim_folder_of_runs};
 use crate::output::results::print_paragraph;
 use runner::LiveRunner;
 
@@ -60,8 +61,8 @@ pub(crate) fn run(arguments: &ShrinkArguments) -> Result<Exit, CommandError> {
     let system = &original.plan.system;
     let out = arguments.out.clone().unwrap_or_else(|| run.join("shrunk"));
     claim_folder_of_runs(&out)?;
-    bug_report::check(&out).map_err(|error| wrong_folder(&error))?;
-    let file = out.join(rashomon_plan::system_files::portable::SHRUNK_PLAN);
+    claim_files(&out, &OwnFile::OF_SHRINK)?;
+    let file = out.join(OwnFile::ShrunkPlan.name());
     let mut driver =
         Driver::start(Environment::Processes, [&original.plan], &out)?.with_jobs(arguments.jobs.into());
     driver.shared.use_known = original.use_known;

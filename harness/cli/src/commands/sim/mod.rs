@@ -114,6 +114,7 @@ pub(crate) fn run(arguments: &SimArguments) -> Result<Exit, CommandError> {
         shard: arguments.shard.shard,
         replay: None,
         only: &[],
+        fresh_seed: plan::fresh_seed(),
         own: CommandLine::default()
             .with_switch("--keep-going", arguments.keep_going)
             .with_switch("--allow-nondeterminism", arguments.allow_nondeterminism),

@@ -6,7 +6,7 @@ use rashomon_core::{Link, Time};
 
 /// Maximum total size of delayed messages in bytes. This is more than a second of traffic at the highest rate
 /// of a fabric.
-const MAX_BYTES: usize = 256 * 1024 * 1024;
+pub(crate) const MAX_BYTES: usize = 256 * 1024 * 1024;
 
 /// Messages by the time of their delivery, and then in the order in which they were added.
 #[derive(Debug, Default)]

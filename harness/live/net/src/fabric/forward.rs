@@ -178,11 +178,11 @@ impl<P: Ports> Forwarder<P> {
         }
     }
 
-    /// Such a reply takes as long as a message between nodes, but does not pass the switch.
+    /// The request and this reply each take as long as a message between nodes, but do not pass the switch.
     fn send_reply_of_service(&mut self, node: NodeId, message: &[u8]) {
         let (link, now) = (Link { from: node, to: node }, self.clock.now());
         let sequence = self.shared.replies_of_services.fetch_add(1, Ordering::Relaxed);
-        let at = now + self.ports.latency(link, sequence);
+        let at = now + self.ports.latency(link, 2 * sequence) + self.ports.latency(link, 2 * sequence + 1);
         self.schedule(link, sequence, Delivery { at, flip: None }, message, now);
     }
 
@@ -230,6 +230,7 @@ impl<P: Ports> Forwarder<P> {
             return self.deliver(link, sequence, &bytes);
         }
         if !self.delays.add(delivery.at, link, sequence, bytes) {
+            self.ports.observe_full_queue(link);
             self.refused(link, sequence);
         }
     }

@@ -8,7 +8,7 @@
 //! One thread forwards all messages.
 
 mod connect;
-mod delays;
+pub(crate) mod delays;
 mod drops;
 mod forward;
 mod trap;

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, OnceLock};
 
+use rashomon_adapters::maelstrom::Schemas;
 use rashomon_adapters::{ReplyLimit, TimeLeft, transcript, within};
 use rashomon_core::client::Attempt;
 use rashomon_core::rpc::{Body, ErrorCode, parse_reply};
@@ -80,9 +81,15 @@ pub(super) struct Calls {
     open: BTreeMap<u64, Call>,
     /// The highest number of a client process so far, plus one. It shows which client names exist.
     processes: u64,
+    schemas: Option<Schemas>,
 }
 
 impl Calls {
+    /// No calls yet. Their replies must fit these `schemas`.
+    pub(super) fn new(schemas: Option<Schemas>) -> Calls {
+        Calls { schemas, ..Calls::default() }
+    }
+
     /// Returns the line of the request.
     pub(super) fn begin(&mut self, call: Call) -> Vec<u8> {
         if call.process >= self.processes {
@@ -118,6 +125,9 @@ impl Calls {
             raw.get_or_init(|| message.body.get().to_owned());
         }
         let attempt = match message.body() {
+            Ok(body) if let Some(Err(reason)) = self.schemas.map(|schemas| schemas.check(&body)) => {
+                Attempt::Malformed(reason)
+            }
             Ok(mut body) => {
                 body.remove("in_reply_to");
                 let mut reply = parse_reply(body).map_err(|error| error.to_string())?;

@@ -7,8 +7,9 @@ use std::time::Duration;
 
 use mio::Interest;
 use rand::RngExt;
+use rashomon_adapters::ReplyLimit;
 use rashomon_core::client::Attempt;
-use rashomon_core::{Link, NodeId, Seed, SmallMap, Value, inert};
+use rashomon_core::{Link, NodeId, Seed, SmallMap, SmallSet, Value, inert, json::MAX_DEPTH};
 use rashomon_process::control::Report;
 use rashomon_process::notice::{Notice, Notices, OutputLine, beginning};
 use rashomon_process::poller::Poller;
@@ -17,9 +18,10 @@ use serde_json::json;
 
 use super::calls::{Calls, HARNESS};
 use super::message::{self, Header, Message};
-use super::process::{Output, Process};
+use super::process::{MAX_MESSAGE, MAX_WAITING, Output, Process, Stage};
 use super::services::Services;
 use super::{Order, Settings};
+use crate::fabric::delays;
 use crate::ports::{Ports, Received};
 
 /// The port of the orders. That of a node is its number.
@@ -43,12 +45,15 @@ pub(crate) struct Exchange {
     bell: UnixStream,
     /// The nodes that have a process.
     processes: SmallMap<NodeId, Box<Process>>,
+    /// The nodes that have ever answered `init`.
+    initialised: SmallSet<NodeId>,
     calls: Calls,
     services: Services,
     /// How many invalid lines each node has written.
     invalid: SmallMap<NodeId, u32>,
     /// How many messages the nodes have got.
     delivered: u64,
+    has_reached_limit: bool,
     chunk: Vec<u8>,
 }
 
@@ -69,10 +74,12 @@ impl Exchange {
             orders,
             bell,
             processes: SmallMap::new(),
-            calls: Calls::default(),
+            initialised: SmallSet::new(),
+            calls: Calls::new(settings.schemas),
             services: Services::new(seed.split("services")),
             invalid: SmallMap::new(),
             delivered: 0,
+            has_reached_limit: false,
             chunk: vec![0; CHUNK],
         }
     }
@@ -85,7 +92,8 @@ impl Exchange {
                 process.register(poller, node.0.into())?;
                 self.calls.abandon(node);
                 self.processes.insert(node, process);
-                self.set_up(node, INIT, json!({"type": "init", "node_id": node, "node_ids": self.nodes}));
+                let init = json!({"type": "init", "msg_id": INIT, "node_id": node, "node_ids": self.nodes});
+                self.set_up(node, Stage::Init, &init);
             }
             Ok(Order::Call(call)) if self.is_ready(call.node) => {
                 let link = Link { from: NodeId::CLIENTS, to: call.node };
@@ -99,34 +107,65 @@ impl Exchange {
     }
 
     fn is_ready(&self, node: NodeId) -> bool {
-        self.processes.get(&node).is_some_and(|process| process.setup.is_none())
+        self.stage(node) == Some(Stage::Ready)
     }
 
-    /// Sends a request that a starting node must answer.
-    fn set_up(&mut self, node: NodeId, msg_id: u64, mut body: Value) {
-        body["msg_id"] = msg_id.into();
-        self.processes.entry(node).and_modify(|process| process.setup = Some(msg_id));
-        self.write(node, &message::line(HARNESS, &node.to_string(), &body), false);
+    fn stage(&self, node: NodeId) -> Option<Stage> {
+        self.processes.get(&node).map(|process| process.stage)
+    }
+
+    fn set_stage(&mut self, node: NodeId, stage: Stage) {
+        self.processes.entry(node).and_modify(|process| process.stage = stage);
+        if stage == Stage::Ready {
+            self.report(node, OutputLine::Report(Report::Ready));
+        }
+    }
+
+    /// Sends the request that a starting node must answer in this stage.
+    fn set_up(&mut self, node: NodeId, stage: Stage, body: &Value) {
+        self.set_stage(node, stage);
+        self.write(node, &message::line(HARNESS, &node.to_string(), body), false);
     }
 
     /// Handles the reply of a starting node to `init` or `topology`.
-    fn continue_start(&mut self, node: NodeId, Header { kind, in_reply_to }: Header) -> Result<(), String> {
-        let Some(process) = self.processes.get_mut(&node) else { return Ok(()) };
-        if process.setup.is_none() || process.setup != in_reply_to.as_u64() {
-            return Ok(());
-        }
-        match (kind.as_str(), self.settings.topology) {
-            (Some("init_ok"), Some(topology)) => {
-                let neighbours = topology.neighbours(&self.nodes);
-                self.set_up(node, TOPOLOGY, json!({"type": "topology", "topology": neighbours}));
+    fn continue_start(&mut self, node: NodeId, message: &Message<'_>) -> Result<(), String> {
+        let Header { kind, in_reply_to } = message.header();
+        match (self.stage(node), in_reply_to.as_u64(), kind.as_str()) {
+            (Some(Stage::Init), Some(INIT), Some("init_ok")) => {
+                self.initialised.insert(node);
+                self.set_stage(
+                    node,
+                    if self.settings.topology.is_some() { Stage::Waiting } else { Stage::Ready },
+                );
+                self.send_topologies();
+                self.processes.entry(node).and_modify(|process| process.release());
             }
-            (Some("init_ok" | "topology_ok"), _) => {
-                process.release();
-                self.report(node, OutputLine::Report(Report::Ready));
+            (Some(Stage::Topology), Some(TOPOLOGY), Some("topology_ok")) => {
+                if let Some(schemas) = self.settings.schemas {
+                    schemas.check(&message.body()?)?;
+                }
+                self.set_stage(node, Stage::Ready);
             }
-            (..) => return Err("it did not accept a message that every node must understand".to_owned()),
+            (Some(Stage::Init), Some(INIT), _) | (Some(Stage::Topology), Some(TOPOLOGY), _) => {
+                return Err("it did not accept a message that every node must understand".to_owned());
+            }
+            _ => {}
         }
         Ok(())
+    }
+
+    /// Sends `topology` to the nodes that wait for it, once all have started. A node may then ask its
+    /// neighbours before it answers.
+    fn send_topologies(&mut self) {
+        let have_all_started = self.initialised.len() == self.nodes.len();
+        let Some(topology) = self.settings.topology.filter(|_| have_all_started) else { return };
+        let body =
+            json!({"type": "topology", "msg_id": TOPOLOGY, "topology": topology.neighbours(&self.nodes)});
+        for node in self.nodes.clone() {
+            if self.stage(node) == Some(Stage::Waiting) {
+                self.set_up(node, Stage::Topology, &body);
+            }
+        }
     }
 
     /// Puts the message of a line, or the reply of a service, into `buffer`. An error says why the line is
@@ -135,10 +174,19 @@ impl Exchange {
         let message = Message::parse(line)?;
         let dest = &*message.dest;
         if dest == HARNESS {
-            return self.continue_start(node, message.header()).map(|()| Received::Handled);
+            return self.continue_start(node, &message).map(|()| Received::Handled);
         }
         if Services::NAMES.contains(&dest) {
-            let request = message.body()?;
+            let request = match message.body() {
+                Err(_) if ReplyLimit::of_json(message.body.get().as_bytes()).is_some() => {
+                    self.report_limit(
+                        node,
+                        &format!("a request to {dest} has more than {MAX_DEPTH} levels of JSON"),
+                    );
+                    return Ok(Received::Handled);
+                }
+                request => request?,
+            };
             let msg_id = request.get("msg_id").cloned().unwrap_or_default();
             let Some(mut reply) = self.services.answer(dest, &message.src, request) else {
                 return Ok(Received::Handled);
@@ -157,7 +205,7 @@ impl Exchange {
     }
 
     /// Adds a message to the input of a node, if the node has a process. If it `must_wait`, a node gets the
-    /// message only when it is ready.
+    /// message only when it has answered `init`.
     fn write(&mut self, node: NodeId, line: &[u8], must_wait: bool) {
         let Some(process) = self.processes.get_mut(&node) else { return };
         let line = message::with_id(line, self.delivered);
@@ -165,10 +213,18 @@ impl Exchange {
         if self.settings.shown.received {
             show(node, "received", &line);
         }
-        let is_early = must_wait && process.setup.is_some();
-        if !process.queue(&line, is_early) && !std::mem::replace(&mut process.has_overflowed, true) {
+        let is_early = must_wait && process.stage == Stage::Init;
+        if !process.queue(&line, is_early) {
+            self.report_limit(node, &format!("its unread messages have more than {} MiB", MAX_WAITING >> 20));
+        }
+    }
+
+    /// Ends the run, since a message is lost.
+    fn report_limit(&mut self, node: NodeId, excess: &str) {
+        if !std::mem::replace(&mut self.has_reached_limit, true) {
+            let notice = Notice::BeyondLimit(node, format!("{excess}, which is Rashomon's limit"));
             // Sending fails only if the run has ended.
-            let _ = self.notices.blocking_send(Notice::Overload(node));
+            let _ = self.notices.blocking_send(notice);
         }
     }
 
@@ -210,6 +266,10 @@ impl Ports for Exchange {
         let node = NodeId(port as u16);
         let line = match self.processes.get_mut(&node).map(|process| process.read(&mut self.chunk)) {
             Some(Output::Line(line)) => line,
+            Some(Output::TooLong) => {
+                self.report_limit(node, &format!("a message is longer than {} MiB", MAX_MESSAGE >> 20));
+                return Ok(Received::Handled);
+            }
             Some(Output::End) => {
                 self.processes.remove(&node);
                 self.calls.abandon(node);
@@ -258,6 +318,14 @@ impl Ports for Exchange {
     /// Clients, and nodes without a process, have the number 0.
     fn incarnation(&self, node: NodeId) -> Option<u32> {
         Some(self.processes.get(&node).map_or(0, |process| process.incarnation))
+    }
+
+    fn observe_full_queue(&mut self, link: Link) {
+        let node = if link.from == NodeId::CLIENTS { link.to } else { link.from };
+        self.report_limit(
+            node,
+            &format!("the delayed messages have more than {} MiB", delays::MAX_BYTES >> 20),
+        );
     }
 
     fn flush(&mut self) {

@@ -24,7 +24,7 @@ use std::os::unix::net::UnixStream;
 use std::sync::Arc;
 use std::sync::mpsc::{Sender, channel};
 
-use rashomon_adapters::maelstrom::{Latency, Topology};
+use rashomon_adapters::maelstrom::{Latency, Maelstrom, Schemas, Topology};
 use rashomon_core::rpc::Body;
 use rashomon_core::{NodeId, Seed, Shown};
 use rashomon_process::notice::Notices;
@@ -44,6 +44,28 @@ pub struct Settings {
     pub topology: Option<Topology>,
     /// Which messages are printed.
     pub shown: Shown,
+    /// Set if replies must have exactly the fields that Maelstrom allows.
+    pub schemas: Option<Schemas>,
+}
+
+impl Settings {
+    /// The settings of `[client.maelstrom]` in a workload.
+    pub fn new(client: &Maelstrom, workload: &str, shown: Shown) -> Settings {
+        Settings {
+            latency: client.latency,
+            topology: (workload == "broadcast").then_some(client.topology),
+            shown,
+            schemas: client.is_strict.then(|| Schemas::of(workload)),
+        }
+    }
+
+    /// What is missing if a node has not become ready.
+    pub fn why_not_ready(&self) -> &'static str {
+        match self.topology {
+            Some(_) => "it did not answer `topology`, or some node did not answer `init`",
+            None => "it did not answer `init`",
+        }
+    }
 }
 
 /// What another thread asks of the [`Exchange`].

@@ -10,23 +10,32 @@ use rashomon_process::poller::Poller;
 use rustix::io::ioctl_fionbio;
 
 /// Maximum message size in bytes.
-const MAX_MESSAGE: usize = 64 * 1024 * 1024;
+pub(super) const MAX_MESSAGE: usize = 64 * 1024 * 1024;
 /// Maximum size of a program's queued input in bytes.
-const MAX_WAITING: usize = 64 * 1024 * 1024;
+pub(super) const MAX_WAITING: usize = 64 * 1024 * 1024;
+
+/// How far a process has come in its start.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Stage {
+    /// It has got `init`.
+    Init,
+    /// It has answered that, and gets `topology` when all other nodes have too.
+    Waiting,
+    /// It has got `topology`.
+    Topology,
+    Ready,
+}
 
 #[derive(Debug)]
 pub(super) struct Process {
     /// Which start of its node this is, counted from 1.
     pub(super) incarnation: u32,
-    /// The `msg_id` of the `init` or `topology` that it must answer next. `None` once it is ready.
-    pub(super) setup: Option<u64>,
-    /// Whether a message has found its queue full.
-    pub(super) has_overflowed: bool,
+    pub(super) stage: Stage,
     /// `None` after the program has closed it.
     stdin: Option<PipeWriter>,
     /// The input that is not in the pipe yet.
     waiting: VecDeque<u8>,
-    /// The input that is held back until the program is ready.
+    /// The input that is held back until the program has answered `init`.
     held: Vec<u8>,
     stdout: PipeReader,
     splitter: LineSplitter,
@@ -36,6 +45,8 @@ pub(super) struct Process {
 /// What a program has written next.
 pub(super) enum Output {
     Line(Vec<u8>),
+    /// A line that is longer than [`MAX_MESSAGE`].
+    TooLong,
     Nothing,
     /// The process has ended. An unterminated last line is no message, since a kill may have cut it.
     End,
@@ -49,13 +60,12 @@ impl Process {
         ioctl_fionbio(&stdout, true)?;
         let process = Process {
             incarnation,
-            setup: None,
-            has_overflowed: false,
+            stage: Stage::Init,
             stdin: Some(stdin),
             waiting: VecDeque::new(),
             held: Vec::new(),
             stdout,
-            splitter: LineSplitter::new(MAX_MESSAGE),
+            splitter: LineSplitter::new(MAX_MESSAGE + 1),
             lines: VecDeque::new(),
         };
         Ok((process, [input.into(), output.into()]))
@@ -81,9 +91,8 @@ impl Process {
         true
     }
 
-    /// Records that the program is ready, and queues the held lines.
+    /// Queues the held lines.
     pub(super) fn release(&mut self) {
-        self.setup = None;
         self.waiting.extend(std::mem::take(&mut self.held));
     }
 
@@ -105,7 +114,7 @@ impl Process {
     pub(super) fn read(&mut self, chunk: &mut [u8]) -> Output {
         loop {
             if let Some(line) = self.lines.pop_front() {
-                return Output::Line(line);
+                return if line.len() > MAX_MESSAGE { Output::TooLong } else { Output::Line(line) };
             }
             match self.stdout.read(chunk) {
                 Ok(count @ 1..) => {

@@ -10,7 +10,9 @@ use std::process::{ChildStdin, ChildStdout};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::thread;
 
+use rashomon_adapters::ReplyLimit;
 use rashomon_core::Value;
+use rashomon_process::control::{Report, report};
 
 /// Maximum line length in bytes. A longer line is split.
 const MAX_LINE: u64 = 16 << 20;
@@ -70,6 +72,10 @@ impl Bridge {
 
     fn forward_replies(&self, stdout: ChildStdout) {
         for line in lines(stdout) {
+            // Nothing says which client waits for a reply that was split.
+            if line.len() as u64 == MAX_LINE && line.starts_with(b"{") && !line.ends_with(b"\n") {
+                report(&Report::BeyondLimit { reason: ReplyLimit::Size.to_string() });
+            }
             let client = number(&line, "in_reply_to").map(|id| lock(&self.pending).remove(&id));
             // The client may have given up.
             let _ = match client {

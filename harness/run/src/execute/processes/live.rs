@@ -54,6 +54,7 @@ pub(super) fn run(
         None => None,
     };
     let folder = RunFolder::create_fresh(&settings.out, &plan.system.name)?;
+    settings.search.iter().for_each(|search| search.observe_folder(&folder));
     rashomon_user_text::secrets::keep_path(&settings.out.join(&plan.system.name));
     let _log = settings.host.is_real().then(|| start_log(&folder)).transpose()?;
     let links = links(plan, &folder, settings)?;
@@ -137,11 +138,7 @@ pub(super) fn run(
                 roles: plan.system.has_whole_messages().then(|| plan.roles()),
                 // Maelstrom's clients ask only one node, and its limit of availability counts on that.
                 retries: maelstrom.is_none() || plan.availability.is_none(),
-                pipes: maelstrom.map(|client| pipes::Settings {
-                    latency: client.latency,
-                    topology: (plan.workload == "broadcast").then_some(client.topology),
-                    shown: settings.shown,
-                }),
+                pipes: maelstrom.map(|client| pipes::Settings::new(client, &plan.workload, settings.shown)),
                 ..config
             };
             Ok(Box::new(LiveWorld::start_unless(config, interrupted)?))

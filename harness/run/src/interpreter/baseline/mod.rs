@@ -26,6 +26,7 @@ use errors::{Errors, Review};
 use writes::Writes;
 pub(crate) use writes::write_result;
 
+#[expect(clippy::struct_excessive_bools, reason = "they are independent of each other")]
 pub(crate) struct Baseline {
     /// How long the system may take to recover.
     pub(super) recovery_timeout: Duration,
@@ -50,6 +51,8 @@ pub(crate) struct Baseline {
     errors: Option<Errors>,
     /// Whether a long stall came before the last sample.
     has_frozen: bool,
+    /// See [`Conventions`](rashomon_plan::Conventions).
+    may_answer_with_errors: bool,
     clock: ActiveClock,
 }
 
@@ -81,6 +84,7 @@ impl Baseline {
                 .external()
                 .map(|_| Errors::new(Expectation::of(plan.system.declared.expected_errors))),
             has_frozen: false,
+            may_answer_with_errors: plan.system.conventions().may_answer_with_errors,
             clock,
         }
     }
@@ -179,8 +183,15 @@ impl Baseline {
         !self.is_open && self.errors.as_ref().is_some_and(|errors| errors.of_requests().total > 0)
     }
 
+    /// Whether a request has got an error that the system's protocol counts as an answer.
+    pub(crate) fn is_answer(&self, completed: &Completed) -> bool {
+        use ReasonKind::{Aborted, Indeterminate, Unavailable};
+        self.may_answer_with_errors
+            && matches!(completed.first_failure(), Some(Unavailable | Indeterminate | Aborted))
+    }
+
     /// How a request counts towards the share of errors. `None` if it has failed as it may in a healthy
-    /// system. `may_block` says whether such a system may let it wait.
+    /// system, or with a malformed reply, which is a violation by itself. `may_block` says whether such a system may let it wait.
     pub(super) fn result_of(&self, completed: &Completed, may_block: bool) -> Option<SampleResult> {
         let Completed { open, op, .. } = completed;
         let result = completed.result_without_retries();
@@ -188,11 +199,12 @@ impl Baseline {
         // A client may also wait by repeating a request that was refused.
         let has_waited = op.kind == Kind::Ok && completed.first_failure() == Some(ReasonKind::Unavailable);
         let is_healthy = may_block && (op.kind == Kind::Fail || has_waited || !completed.is_fast())
+            || self.is_answer(completed)
             || !open.is_read && completed.first_failure() == Some(ReasonKind::Aborted)
             || open.is_read && op.kind != Kind::Ok && self.writes.may_refuse_read(op.key.as_ref())
             // Any node may be a follower by now, and clients have not got past the refusals of one before.
             || op.kind == Kind::Fail && !self.is_provisional() && self.errors.as_ref().is_some_and(has_followers);
-        (!(result.is_error() && is_healthy)).then_some(result)
+        (!(result.is_error() && is_healthy) && completed.malformed.is_none()).then_some(result)
     }
 
     /// Adds a request of the usual mix, with its `samples` for each signal. `is_overloaded` says whether

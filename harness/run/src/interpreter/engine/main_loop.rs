@@ -17,7 +17,7 @@ use super::Interpreter;
 use crate::interpreter::capabilities::start_health_checks;
 use crate::interpreter::clients::{Request, Situation};
 use crate::interpreter::policy::Insight;
-use crate::interpreter::{Completed, Fallible, Halt, Step, TICK, Watcher};
+use crate::interpreter::{Completed, Fallible, Halt, InterpreterError, Step, TICK, Watcher};
 use crate::progress::{Event, NodeStates, Phase};
 
 /// After this long, the run prints what it is waiting for.
@@ -304,8 +304,8 @@ impl Interpreter<'_> {
             WorldEvent::NotStopped { timeout, report } => {
                 self.fail("stops", Failure::liveness("stop-timeout", timeout, &report));
             }
-            WorldEvent::Overload { node } => {
-                self.incident(Incident::Overloaded { node });
+            WorldEvent::BeyondLimit { node, reason } => {
+                return Err(InterpreterError::BeyondLimit(format!("{node}: {reason}")));
             }
         }
         Ok(None)

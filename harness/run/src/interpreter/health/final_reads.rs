@@ -80,6 +80,8 @@ struct Reader {
     last_ok: Time,
     /// The last read and its completion, if that was not `ok`.
     failed: Option<(Invocation, Op)>,
+    /// Whether the node has not understood that read.
+    is_rejected: bool,
     timeline: Timeline,
     /// Lasts while its reads are [behind](rashomon_workloads::Workload::is_behind) without progress.
     wait: Wait,
@@ -259,6 +261,10 @@ fn check_completion(
     let missing: usize = readers.values().map(|reader| reader.left.len() + reader.late.len()).sum();
     let missing_text = format!("{missing} of {} final reads are missing", done + missing);
     for mut reader in readers.into_values() {
+        // Without a rehearsal, nothing shows that the system has ever understood such a request.
+        if reader.is_rejected && run.baseline().rehearsed_steps == 0 {
+            continue;
+        }
         // If the time has run out, a read may have failed just once.
         let Some((read, op)) =
             reader.failed.as_ref().filter(|_| has_missed_deadline(run, &mut reader.timeline))
@@ -380,6 +386,7 @@ fn readers(
                     is_open: false,
                     last_ok: if is_down { timeline.healed } else { now },
                     failed: None,
+                    is_rejected: false,
                     timeline,
                     wait: Wait::default(),
                     late: Vec::new(),
@@ -429,7 +436,7 @@ fn is_repeated_for_lag(
     }
     // A checker believes a read with this argument, whatever a repetition would show.
     let is_proof = open.is_read && Phase::of(&read.value) == Phase::Final;
-    if !is_proof && let Some(pause) = reader.wait.pause(run) {
+    if !is_proof && let Some(pause) = reader.wait.pause_of_final_read(run) {
         if reader.wait.is_due_for_announcement(run) && round.takes_message(run.now()) {
             announce(run, &format!("writes that a final `{}` through {} lacks", read.f, reader.home));
         }
@@ -451,7 +458,7 @@ fn is_repeated_for_lag(
 fn advance(
     run: &Interpreter<'_>,
     reader: &mut Reader,
-    Completed { open, op, malformed, .. }: Completed,
+    Completed { open, op, malformed, failure, .. }: Completed,
 ) -> bool {
     let now = run.now();
     let is_ok = op.kind == Kind::Ok;
@@ -479,6 +486,7 @@ fn advance(
             reader.node = NodeId::starting_at(reader.node, &servers)[1 % servers.len()];
         }
         reader.failed = Some((open.invocation, op));
+        reader.is_rejected = failure == Some(ReasonKind::Rejected);
     }
     is_ok && is_done
 }

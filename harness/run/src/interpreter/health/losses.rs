@@ -21,6 +21,8 @@ const MIN_PAUSE: Duration = Duration::from_millis(100);
 const MAX_PAUSE: Duration = Duration::from_secs(1);
 /// After this long, a slow system gets no more reads of a sample of writes.
 const MAX_SAMPLE_TIME: Duration = Duration::from_secs(1);
+/// For how long Maelstrom's consumers poll a log that lacks messages at the end of a run.
+const MAELSTROMS_FINAL_POLLS: Duration = Duration::from_secs(10);
 
 /// For how much active time data may be missing.
 pub(crate) fn whole_wait(run: &Interpreter<'_>) -> Duration {
@@ -58,6 +60,15 @@ impl Wait {
         }
         // The reads of a reference system cost no real time.
         Some(if run.policy().warms_up { (waited / 8).clamp(MIN_PAUSE, MAX_PAUSE) } else { MIN_PAUSE })
+    }
+
+    /// Like [`Wait::pause`], for a final read.
+    pub(super) fn pause_of_final_read(&mut self, run: &mut Interpreter<'_>) -> Option<Duration> {
+        let is_late = self.since.is_some_and(|since| run.elapsed(since) >= MAELSTROMS_FINAL_POLLS);
+        if is_late && run.policy().has_maelstroms_times {
+            run.give_up_missing_data();
+        }
+        self.pause(run)
     }
 
     /// Returns true once, when the wait has outlasted an ordinary lag.

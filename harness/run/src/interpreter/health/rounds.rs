@@ -69,10 +69,15 @@ fn read_more(
 /// many reads succeeded.
 pub(crate) fn final_reads(run: &mut Interpreter<'_>, killed: &[NodeId]) -> Step<usize> {
     let reads = run.workload().final_reads();
-    if run.workload().converges() {
+    let mut passes = run.plan().system.recovery.passes;
+    if run.workload().converges() && run.policy().has_maelstroms_times {
+        // The nodes have had `settle`, and each now gets a single read.
+        run.give_up_missing_data();
+        passes = 1;
+    } else if run.workload().converges() {
         await_agreement(run, &reads, killed)?;
     }
-    let round = read_all(run, reads, run.plan().system.recovery.passes, killed)?;
+    let round = read_all(run, reads, passes, killed)?;
     if let Some(incident) = round.errors.incident(run).filter(|_| killed.is_empty()) {
         run.incident(incident);
     }

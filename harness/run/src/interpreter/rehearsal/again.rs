@@ -18,11 +18,11 @@ pub(crate) fn rehearse_again(run: &mut Interpreter<'_>) -> Step {
     {
         let has_waited = run.elapsed(passes.retries.since) >= whole_wait(run);
         let own = miss.sent.as_ref().filter(|sent| sent.completed.op.f == miss.operation);
-        match own {
+        match own.filter(|sent| !run.baseline().is_answer(&sent.completed)) {
             Some(sent) if has_waited || !miss.may_lag() => {
                 run.sample_rehearsal(&sent.completed, Some(miss.problem()));
             }
-            // The load has had no occasion to send this request.
+            // The load has had no occasion to send this request, or its own samples decide.
             None if has_waited => break,
             Some(_) | None => {}
         }

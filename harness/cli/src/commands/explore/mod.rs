@@ -1,18 +1,22 @@
 //! `rashomon explore`: tests real processes with one seed after another, until the time budget is used up.
 
-use std::ops::ControlFlow;
+mod shares;
+
+use std::ops::{ControlFlow, Range};
 use std::sync::Mutex;
+use std::time::Instant;
 
 use clap::Args;
 use rashomon_core::shell::quoted;
 use rashomon_core::{FaultKind, SmallSet};
 use rashomon_plan::draw::describe;
 use rashomon_plan::{Environment, Mode, Plan, Values};
-use rashomon_results::{CommandLine, SearchSpace, Shard, Suite, counted};
+use rashomon_results::{CommandLine, SearchSpace, Shard, Status, Suite, counted};
 use rashomon_run::{Experience, FinishedRun, RunError, SearchRun, Settings, TimeBudget};
 use rashomon_search::side_by_side;
 use rashomon_search::sweep::{Exploration, MAX_CLUSTERS, PlanRunner, Series, Stop, Sweep, Turn, seed_name};
 
+use self::shares::{Excess, Shares, delete_runs};
 use crate::driver::Driver;
 use crate::exit::{CommandError, Exit, fail};
 use crate::input::flags::{BudgetArguments, PlanArguments};
@@ -76,6 +80,25 @@ struct Explore<'a> {
     system: usize,
     driver: Driver,
     view: &'a progress::SuiteView,
+    experience: Experience,
+}
+
+/// The search of one system, when it is over.
+struct Part {
+    suite: Suite,
+    results: Results,
+    experience: Experience,
+    span: Range<Instant>,
+    excess: Option<Excess>,
+}
+
+impl Part {
+    /// Whether a program that has filled the disk at the same time may be the reason for its result.
+    fn may_suffer_from(&self, other: &Part) -> bool {
+        let overlaps = self.span.start < other.span.end && other.span.start < self.span.end;
+        let has_failed = self.suite.status != Status::Valid && self.excess != Some(Excess::Disk);
+        has_failed && overlaps && other.excess == Some(Excess::Disk)
+    }
 }
 
 #[derive(Default)]
@@ -102,6 +125,7 @@ pub(crate) fn run(arguments: &ExploreArguments) -> Result<Exit, CommandError> {
         shard: arguments.shard,
         replay: None,
         only: &[],
+        fresh_seed: plan::fresh_seed(),
         own: CommandLine::default(),
     })?;
     let members = &selection.members;
@@ -116,50 +140,72 @@ pub(crate) fn run(arguments: &ExploreArguments) -> Result<Exit, CommandError> {
     let has_seeds = |system: &usize| !selection.is_several() || members[*system].seeds.runs() != Some(0);
     let waiting: Vec<usize> = (0..members.len()).filter(has_seeds).collect();
     let lanes = driver.jobs().min(waiting.len()).max(1);
-    let part_of_rest = |systems_left: usize| {
-        let turns = u32::try_from(systems_left.div_ceil(lanes)).unwrap_or(u32::MAX).max(1);
-        Some(driver.shared.budget.left().filter(|_| selection.is_several())? / turns)
-    };
-    // Time that one system leaves does not go to the later ones, which would then be searched harder.
-    let equal_part = part_of_rest(waiting.len());
-    let share = |systems_left: usize| {
-        part_of_rest(systems_left)
-            .min(equal_part)
-            .map_or_else(|| driver.shared.budget.clone(), TimeBudget::start)
-    };
+    // What one system leaves of its share, or takes beyond it, does not change how hard others are searched.
+    let turns = u32::try_from(waiting.len().div_ceil(lanes)).unwrap_or(u32::MAX).max(1);
+    let time = driver.shared.budget.left().filter(|_| selection.is_several()).map(|left| left / turns);
+    let share = || time.map_or_else(|| driver.shared.budget.clone(), TimeBudget::start);
     for system in &waiting {
-        let reason = share(waiting.len()).check_run(&members[*system].first);
+        let reason = share().check_run(&members[*system].first);
         let each = selection.is_several().then(|| format!(", for each of {} systems in turn", waiting.len()));
         let each = each.unwrap_or_default();
         reason.map_err(|reason| CommandError::usage(&format!("{reason}{each}")))?;
     }
 
     let unfinished = selection.begin(&arguments.output)?;
+    let out = &arguments.output.out;
+    let shares = time.filter(|_| members.iter().any(Member::is_exercise));
+    let shares = shares.map(|time| Shares::new(time, out, waiting.len())).transpose();
+    let shares = shares.map_err(|error| CommandError::harness(&format!("{}: {error}", out.display())))?;
     let view = progress::SuiteView::start("runs", None, arguments.budget.budget);
-    let explore =
-        |system: usize, driver| Explore { arguments, selection: &selection, system, driver, view: &view };
-    let search = |(turn, system): (usize, &usize)| {
-        let part = driver.part(share(waiting.len() - turn), driver.jobs() / lanes);
-        let explore = explore(*system, part);
-        let (sweep, results) = explore.search(is_adaptive);
-        (*system, explore.conclude(sweep, results))
+    let explore = |system: usize, driver| Explore {
+        arguments,
+        selection: &selection,
+        system,
+        driver,
+        view: &view,
+        experience: Experience::default(),
     };
-    let mut parts: Vec<Option<(Suite, Results)>> = members.iter().map(|_| None).collect();
-    side_by_side(waiting.iter().enumerate(), lanes, &driver.interrupted, search, |(system, part)| {
-        parts[system] = Some(part);
-        ControlFlow::Continue(())
-    });
+    let search = |system: &usize| {
+        let explore = explore(*system, driver.part(share(), driver.jobs() / lanes));
+        let shares = shares.filter(|_| explore.member().is_exercise());
+        (*system, explore.search_within(shares, is_adaptive))
+    };
+    let search_all = |systems: &[usize], parts: &mut Vec<Option<Part>>| {
+        side_by_side(systems.iter(), lanes, &driver.interrupted, search, |(system, part)| {
+            parts[system] = Some(part);
+            ControlFlow::Continue(())
+        });
+    };
+    let mut parts: Vec<Option<Part>> = members.iter().map(|_| None).collect();
+    search_all(&waiting, &mut parts);
+    let again = take_sufferers(&mut parts);
+    for (_, part) in &again {
+        delete_runs(&part.experience, out).map_err(|error| CommandError::harness(&error))?;
+    }
+    search_all(&again.iter().map(|(system, _)| *system).collect::<Vec<_>>(), &mut parts);
     view.finish();
     let parts = parts.into_iter().enumerate().map(|(system, part)| {
-        part.unwrap_or_else(|| {
-            let explore = explore(system, driver.clone());
-            explore
-                .conclude(explore.series().close(Sweep::default(), members[system].seeds), Results::default())
-        })
+        if let Some(part) = part {
+            return (part.suite, part.results);
+        }
+        let explore = explore(system, driver.clone());
+        explore.conclude(explore.series().close(Sweep::default(), members[system].seeds), Results::default())
     });
     let (parts, results) = parts.unzip();
     let suite = selection.join(parts, &driver);
     Ok(conclude(arguments, &suite, results, unfinished))
+}
+
+/// Removes the searches that another program may have spoilt, so that they can be repeated.
+fn take_sufferers(parts: &mut [Option<Part>]) -> Vec<(usize, Part)> {
+    let mut taken = Vec::new();
+    for system in 0..parts.len() {
+        let suffers = |part: &Part| parts.iter().flatten().any(|other| part.may_suffer_from(other));
+        if parts[system].as_ref().is_some_and(suffers) {
+            taken.extend(parts[system].take().map(|part| (system, part)));
+        }
+    }
+    taken
 }
 
 /// Estimates which workloads and faults a long search would use, by sampling the plans of several seeds.
@@ -203,6 +249,29 @@ impl Explore<'_> {
         self.selection.case_name(self.system, &seed_name(plan.seed.0))
     }
 
+    /// Searches the system, and ends it if it runs out of one of these `shares`.
+    fn search_within(self, shares: Option<Shares>, is_adaptive: bool) -> Part {
+        let start = Instant::now();
+        let search = || self.search(is_adaptive);
+        let ((mut sweep, mut results), excess) = match shares {
+            Some(shares) => shares.enforce(&self.experience, &self.driver.interrupted, search),
+            None => (search(), None),
+        };
+        let reason = shares.zip(excess).map(|(shares, excess)| shares.describe(excess));
+        if excess == Some(Excess::Disk) {
+            let deleted = delete_runs(&self.experience, &self.driver.shared.out);
+            sweep =
+                Sweep { errors: deleted.err().iter().map(ToString::to_string).collect(), ..Sweep::default() };
+            results = Results { error: reason.map(|reason| (Exit::Usage, reason)), ..Results::default() };
+        } else if let Some((reason, case)) = reason.zip(sweep.cases.last_mut())
+            && case.status == Status::Unknown
+        {
+            (case.summary, case.vacuous) = (reason, false);
+        }
+        let (suite, results) = self.conclude(sweep, results);
+        Part { suite, results, experience: self.experience, span: start..Instant::now(), excess }
+    }
+
     /// Runs one seed after another. If it `is_adaptive`, the machine's load decides how many run at once.
     fn search(&self, is_adaptive: bool) -> (Sweep, Results) {
         let Explore { arguments, driver, .. } = self;
@@ -221,7 +290,7 @@ impl Explore<'_> {
             runner: self,
             series: self.series(),
             capacity: is_adaptive.then(Mutex::default),
-            experience: Experience::default(),
+            experience: self.experience.clone(),
         };
         let plans = |turn: Turn| {
             member.plan(&self.selection.flags, turn).map_err(|error| format!("seed {}: {error}", turn.seed))
