@@ -153,7 +153,7 @@ fn malformed_operations_are_named_and_make_the_verdict_unknown() {
         verdict.summary
     };
     let summary = unknown("0 invoke propose 1\n0 ok propose null");
-    assert_eq!(summary, "op 1: a proposal returned nil instead of a decision");
+    assert_eq!(summary, "op 1: a proposal returned null instead of a decision");
     assert_eq!(unknown("0 invoke read\n0 ok read 1"), "op 0: consensus has no operation `read`");
 }
 

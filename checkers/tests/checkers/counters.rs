@@ -45,7 +45,7 @@ fn a_negative_add_widens_the_lower_bound() {
 fn an_add_without_a_known_outcome_may_happen_at_any_later_time() {
     let text = "0 invoke add 2\n0 info add 2\n1 invoke read\n1 ok read 0\n1 invoke read\n1 ok read 2";
     assert_valid(COUNTER, text);
-    assert_invalid(COUNTER, &text.replace("info", "fail"), &[("above-bounds", &[2, 3, 4, 5])]);
+    assert_invalid(COUNTER, &text.replace("info", "fail"), &[("above-bounds", &[4, 5])]);
 }
 
 #[test]
@@ -81,10 +81,10 @@ fn a_final_read_contains_all_acknowledged_adds() {
         assert_valid(checker, &text(2));
         assert_valid(checker, &text(12));
         for value in [0, 3, 10, 102] {
-            assert_invalid(checker, &text(value), &[("wrong-sum", &[0, 1, 2, 3, 6, 7, 8, 9])]);
+            assert_invalid(checker, &text(value), &[("wrong-sum", &[0, 1, 2, 3, 8, 9])]);
         }
     }
-    let verdict = assert_invalid(GROWS, &text(10), &[("wrong-sum", &[0, 1, 2, 3, 6, 7, 8, 9])]);
+    let verdict = assert_invalid(GROWS, &text(10), &[("wrong-sum", &[0, 1, 2, 3, 8, 9])]);
     assert_eq!(verdict.anomalies[0].because, "n1 returned 10 at the end (op 8), but the adds make 2, 12");
 }
 

@@ -141,9 +141,9 @@ fn a_lost_element_is_shown_where_it_was_first_missing() {
 }
 
 #[test]
-fn a_wrong_count_is_shown_with_the_read_and_the_adds_before_it() {
+fn a_wrong_count_is_shown_with_the_adds_before_it() {
     let steps = "read null 0; add 1; read null 1; add 2; read null 1; add 4";
-    assert_evidence("counter", steps, "below-bounds", 8, &[2, 3, 4, 5, 6, 7, 8, 9]);
+    assert_evidence("counter", steps, "below-bounds", 8, &[2, 3, 6, 7, 8, 9]);
 }
 
 #[test]

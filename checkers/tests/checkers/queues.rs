@@ -144,7 +144,7 @@ fn a_dequeue_without_a_known_outcome_may_have_removed_an_element() {
 #[test]
 fn malformed_operations_and_untested_queues_are_unknown() {
     assert_unknown(UNORDERED, "0 invoke push 1\n0 ok push 1", "op 0: a queue has no operation `push`");
-    assert_unknown(UNORDERED, "0 invoke enqueue\n0 ok enqueue", "op 0: nil cannot be enqueued");
+    assert_unknown(UNORDERED, "0 invoke enqueue\n0 ok enqueue", "op 0: null cannot be enqueued");
     assert_unknown(TOTAL, "0 invoke drain\n0 ok drain 3", "op 0: a drain returns a list");
     assert_unknown(
         UNORDERED,

@@ -179,7 +179,9 @@ mod tests {
         fn new() -> Stored {
             let out = tempfile::tempdir().unwrap();
             let run = CheckedRun::in_memory(Facts::default(), History::default(), &[], Limits::default());
-            Stored { run, folder: RunFolder::create(out.path(), "run").unwrap(), _out: out }
+            let folder = RunFolder::create(out.path(), "run").unwrap();
+            folder.write_plan(&serde_json::json!({"version": 1})).unwrap();
+            Stored { run, folder, _out: out }
         }
 
         /// Writes the log of a node, from pairs of a second and a line.

@@ -88,7 +88,8 @@ pub(crate) fn decide(
     if !rules.invariants.is_empty() {
         checkers.insert(0, rows::invariants(&rules.invariants, &rules.skipped_invariants, record));
     }
-    if let Some(fraction) = guarantees.availability {
+    // In a run that was cut off, the harness itself has left requests without an answer.
+    if let Some(fraction) = guarantees.availability.filter(|_| !record.ended.is_aborted()) {
         rows::require_availability(&mut checkers, fraction);
     }
     observations.extend(take_stuck_work(&mut checkers, record, guarantees));

@@ -87,7 +87,7 @@ fn a_small_anomaly_in_full() {
         key: Some("x".into()),
         events: vec![0, 1, 3, 4, 2],
         evidence: vec!["n1 leads term 2".into()],
-        because: "the read answered nil, yet 1 had been written before it began".into(),
+        because: "the read answered null, yet 1 had been written before it began".into(),
         details: Map::new(),
     };
     let verdict = RunVerdict::new(
@@ -134,7 +134,7 @@ fn the_longest_order_is_in_the_drawing_and_in_the_list() {
         "; the state after it: 1</title>",
         "; the state before it: 1; it needs &lt;b&gt;, and the state is 1</title>",
         "op 0 on n1 · then 1",
-        "the initial state is <b>nil</b>",
+        "the initial state is <b>null</b>",
         ": the state is then <b>1</b>",
         " cannot follow: it needs &lt;b&gt;, and the state is 1",
     ] {

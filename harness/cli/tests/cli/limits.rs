@@ -55,17 +55,15 @@ fn system_files_have_the_limits_of_the_page() {
 fn a_program_that_reaches_a_limit_of_its_messages_is_not_blamed() {
     let folder = tempfile::tempdir().unwrap();
     std::os::unix::fs::symlink(example("odd-node"), folder.path().join("node")).unwrap();
-    let pause =
-        r#"{"version": 1, "nemesis": {"script": [{"at": "0s", "do": {"fault": "pause", "target": "n1"}}]}}"#;
-    fs::write(folder.path().join("pause.json"), pause).unwrap();
     for (row, flags, error) in [
-        ("for Maelstrom | 64 MiB |", "long-message --nemesis none", "longer than 64 MiB"),
-        ("to a service | 128 levels |", "deep-request --nemesis none", "more than 128 levels"),
-        ("has not read | 64 MiB |", "flood --plan pause.json", "unread messages have more than 64 MiB"),
-        ("are delayed | 256 MiB |", "flood --nemesis none --set latency=1h", "more than 256 MiB"),
+        ("for Maelstrom | 64 MiB |", "long-message", "longer than 64 MiB"),
+        ("to a service | 128 levels |", "deep-request", "more than 128 levels"),
+        ("has not read | 64 MiB |", "flood", "unread messages have more than 64 MiB"),
+        ("are delayed | 256 MiB |", "flood --set latency=1h", "more than 256 MiB"),
     ] {
         assert!(PAGE.contains(row), "{row}");
-        let arguments = format!("test node -w echo --nodes 2 -t 10m --rate 20 --set arguments={flags}");
+        let arguments =
+            format!("test node -w echo --nodes 2 -t 30s --rate 20 --nemesis none --set arguments={flags}");
         run(&folder, &arguments).exits(2).prints(error);
     }
 }

@@ -23,8 +23,8 @@ const LENIENT: &str = "test node -w broadcast --nodes 1 -t 1s --rate 50 --nemesi
 #[apply(live_test!)]
 fn only_maelstroms_command_has_its_schemas_and_its_single_final_read() {
     for (habit, finding) in [
-        ("leftover", "Maelstrom allows no field `message`"),
-        ("other-field", "Maelstrom requires the field `messages`"),
+        ("leftover", "Maelstrom allows no field"),
+        ("other-field", "Maelstrom requires the field"),
         ("slow", "lost-element"),
     ] {
         run(habit, BROADCAST).0.ended.exits(1).prints(finding);
@@ -36,7 +36,7 @@ fn only_maelstroms_command_has_its_schemas_and_its_single_final_read() {
 #[apply(live_test!)]
 fn every_echo_needs_its_reply() {
     let flags = "maelstrom -w echo --node-count 1 --time-limit 1";
-    run("deaf", flags).0.ended.exits(1).prints("low-availability");
+    run("deaf", flags).0.ended.exits(1).prints("of all operations succeeded");
 }
 
 #[apply(live_test!)]

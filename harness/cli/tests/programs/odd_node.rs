@@ -5,6 +5,7 @@
 #[path = "../../../../examples/maelstrom/rust/node.rs"]
 mod node;
 
+use std::process::Command;
 use std::time::{Duration, Instant};
 
 use node::{Message, Node, Program};
@@ -67,6 +68,10 @@ impl Program for OddNode {
         let body = &request.body;
         match (&*self.habit, body["type"].as_str()) {
             ("deaf", _) if self.requests == 10 => {}
+            // The receiver of the flood stops reading.
+            ("flood", None) => {
+                Command::new("sh").args(["-c", "kill -STOP $PPID"]).status().expect("there is a shell");
+            }
             ("greeting", Some("topology")) => {
                 let other = node.others().next().expect("it has a neighbour").clone();
                 let reply = json!({"type": "topology_ok"});

@@ -46,7 +46,9 @@ pub fn split_variant(name: &str) -> (&str, Option<&str>) {
 pub fn is_program(name: &str) -> bool {
     let (file, _) = split_variant(name);
     // A file that has the name of a reference system needs its folder, as in `./raft`.
-    let is_executable = file.contains('/') || Path::new(file).is_file() && super::system(file).is_err();
+    // A name that is not UTF-8 has been marked, and no longer leads to its file.
+    let is_file = Path::new(file).exists() || file.contains(char::REPLACEMENT_CHARACTER);
+    let is_executable = file.contains('/') || is_file && super::system(file).is_err();
     is_path(file) || names().any(|known| known == file) || is_executable
 }
 

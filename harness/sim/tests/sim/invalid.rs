@@ -74,9 +74,18 @@ fn a_storm_of_messages_crashes_its_receiver() {
 
 #[test]
 fn encoding_messages_finds_those_that_cannot_be_decoded() {
-    let through_json = || TestCluster::new(Config { through_json: true, ..config(1) });
-    assert!(crash(through_json(), "send a large message").contains("too large"));
-    assert!(crash(through_json(), "send NaN").contains("does not survive"));
+    let cluster = TestCluster::new(Config { through_json: true, ..config(1) });
+    assert!(crash(cluster, "send NaN").contains("does not survive"));
+}
+
+#[test]
+fn a_message_that_is_too_large_is_beyond_the_limits_and_no_crash() {
+    let mut cluster = TestCluster::new(Config { through_json: true, ..config(1) });
+    cluster.begin(1, json!({"type": "misbehave", "how": "send a large message"}));
+    cluster.pass(Duration::from_secs(2));
+    let is_limit =
+        |event: &Event| matches!(event, Event::BeyondLimit { reason, .. } if reason.contains("too large"));
+    assert!(cluster.events.iter().any(is_limit) && cluster.crashes().is_empty(), "{:?}", cluster.events);
 }
 
 #[test]

@@ -366,7 +366,7 @@ mod tests {
         assert!(error(r#"{"type":"work","key":"x"}"#).contains("missing field `work`"));
         assert!(error(r#"{"type":"work","key":"x","work":-1}"#).contains("-1"));
         assert!(error(r#"{"type":"lock","key":"x"}"#).contains("unknown variant `lock`"));
-        let long = format!(r#"{{"type":"read","key":"{}"}}"#, "k".repeat(300));
+        let long = format!(r#"{{"type":"read","key":"{}"}}"#, "k".repeat(2000));
         assert!(error(&long).contains("longest allowed"));
     }
 }
