@@ -1,6 +1,6 @@
 //! Rewrites the indices that the texts of a verdict cite, as in `op 7`, `ops 7 and 9` or `events 7-9`.
 
-use rashomon_core::{Labels, Verdict};
+use rashomon_core::{Anomaly, Labels, Value, Verdict};
 
 const WORDS: [&str; 4] = ["op ", "ops ", "event ", "events "];
 /// What may stand between the indices after a word in the plural.
@@ -15,6 +15,24 @@ pub fn cite_labels(verdict: &mut Verdict, labels: &Labels) {
     for text in of_anomalies.chain(&mut verdict.unknown).chain([&mut verdict.summary]) {
         *text = relabelled(text, labels);
     }
+    for Anomaly { details, .. } in &mut verdict.anomalies {
+        for edge in details.get_mut("edges").and_then(Value::as_array_mut).into_iter().flatten() {
+            if let Some(Value::String(text)) = edge.get_mut("because") {
+                *text = relabelled(text, labels);
+            }
+        }
+        if let Some(Value::String(graph)) = details.get_mut("dot") {
+            *graph = graph.split_inclusive('\n').map(|line| relabelled_vertex(line, labels)).collect();
+        }
+    }
+}
+
+/// The same for a line of a graph. A vertex has its events in quotes, and an edge may have a key of the user's.
+fn relabelled_vertex(line: &str, labels: &Labels) -> String {
+    if line.contains(" -> ") {
+        return line.to_owned();
+    }
+    line.split_inclusive('"').map(|part| relabelled(part, labels)).collect()
 }
 
 /// The text with a label for each index. Strings in quotes are values of the history, and stay as they are.

@@ -52,10 +52,12 @@ fn add_context(anomaly: &mut Anomaly, invocations: impl IntoIterator<Item = u64>
 /// If the history is an excerpt, moves the reads of unknown values behind all other anomalies, and returns a
 /// note. Such a value may have been written before the excerpt begins.
 pub fn doubt_old_values(verdict: &mut Verdict, history: &History) -> Option<String> {
-    let first = history.labels().of(0);
-    if first == 0 || !verdict.anomalies.iter().any(sources::is_from_nowhere) {
+    if !verdict.anomalies.iter().any(sources::is_from_nowhere) {
         return None;
     }
+    // The events may have been sorted by time, and a whole file may count from 1.
+    let indices = history.ops().iter().map(|op| op.index).chain([0]);
+    let first = indices.map(|index| history.labels().of(index)).min().filter(|first| *first > 1)?;
     let was_first = sources::is_from_nowhere(&verdict.anomalies[0]);
     verdict.anomalies.sort_by_key(sources::is_from_nowhere);
     let headline = &verdict.anomalies[0];

@@ -37,7 +37,7 @@ pub(super) fn likeliest(anomaly: &Anomaly, history: &History) -> Option<(u64, St
     let cite =
         |write: &Write<'_>, clause: String| (write.op.index, format!("{clause} (op {})", write.op.index));
     if let Some(write) = latest(&|write| write.value == found && !is_here(write)) {
-        return Some(cite(&write, format!("that value was written to the key {:.60}", write.key.as_ref()?)));
+        return Some(cite(&write, format!("that value was sent for the key {:.60}", write.key.as_ref()?)));
     }
     if let Some(write) = latest(&|write| is_here(write) && may_be_mangled(write.value, found)) {
         return Some(cite(&write, format!("it may be a changed form of {}", short(write.value))));
@@ -45,8 +45,12 @@ pub(super) fn likeliest(anomaly: &Anomaly, history: &History) -> Option<(u64, St
     let has_failed =
         |write: &Write<'_>| history.partner_of(write.op).is_some_and(|end| end.kind == Kind::Fail);
     let last = latest(&|write| is_here(write) && !has_failed(write))?;
-    let is_register = ["w", "write", "put", "cas"].contains(&&*last.op.f) || last.op.f == "txn";
-    is_register.then(|| cite(&last, format!("the last value sent for that key was {}", short(last.value))))
+    let is_register = ["w", "write", "put", "cas", "txn"].contains(&&*last.op.f);
+    // An excerpt may lack a later write.
+    let since = earlier.iter().rev().take_while(|op| op.index >= last.op.index).count();
+    let is_last = since as u64 == end.index - last.op.index;
+    let clause = format!("the last write of that key that did not fail had {}", short(last.value));
+    (is_register && is_last).then(|| cite(&last, clause))
 }
 
 /// The value from nowhere.
@@ -80,12 +84,15 @@ fn writes(op: &Op) -> Vec<Write<'_>> {
 /// Whether a program that has rounded or cut a value, or changed its type, may return `found` for it.
 fn may_be_mangled(written: &Value, found: &Value) -> bool {
     let number = |value: &Value| value.as_f64().or_else(|| value.as_str()?.parse().ok());
-    let is_rounded = number(written)
-        .zip(number(found))
-        .is_some_and(|(written, found)| (written - found).abs() <= written.abs() * ROUNDING);
+    let is_rounded = number(written).zip(number(found)).is_some_and(|(written, found)| {
+        let is_round = found % 10.0 == 0.0 || found.total_cmp(&f64::from(written as f32)).is_eq();
+        found.total_cmp(&written).is_eq() || is_round && (written - found).abs() <= written.abs() * ROUNDING
+    });
     let is_wrapped =
         written.as_i64().zip(found.as_i64()).is_some_and(|(written, found)| written as u32 == found as u32);
-    let is_cut =
-        written.as_str().zip(found.as_str()).is_some_and(|(written, found)| written.starts_with(found));
+    let is_cut = written
+        .as_str()
+        .zip(found.as_str())
+        .is_some_and(|(written, found)| !found.is_empty() && written.starts_with(found));
     written != found && (is_rounded || is_wrapped || is_cut)
 }

@@ -15,6 +15,8 @@ use crate::registry::find;
 
 /// Maximum number of operations that are added to those of an anomaly.
 const MAX_CONTEXT: usize = 6;
+/// An anomaly with more events is never shown in full, and says so.
+const MAX_CITED: usize = 200;
 /// How many events may be checked again for one verdict. A count gives the same result on every machine.
 const MAX_EVENTS: usize = 300_000;
 /// How often each of those checks may ask whether its time is over.
@@ -47,7 +49,9 @@ impl<'a> Search<'a> {
     /// Adds `context` or `needs` to an anomaly, unless its operations prove it.
     pub(super) fn add_support(&mut self, anomaly: &mut Anomaly) {
         // The checkers of linearizability reduce their own proofs.
-        if anomaly.events.is_empty() || anomaly.details.contains_key("minimal") || self.proves(anomaly, &[]) {
+        let is_final =
+            anomaly.details.contains_key("minimal") || !(1..=MAX_CITED).contains(&anomaly.events.len());
+        if is_final || self.proves(anomaly, &[]) {
             return;
         }
         let key = anomaly.key.as_ref().filter(|_| self.is_by_key);

@@ -102,11 +102,12 @@ fn a_value_from_nowhere_comes_with_its_likeliest_source() {
                     0 ok txn [["r",8,[3]]]"#;
     let register = |found| ("linearizable-register", writes.clone() + &op("read", "null", found, "1"));
     for ((checker, text), source, hint) in [
-        (register("42"), 2, "that value was written to the key 2 (op 2)"),
+        (register("42"), 2, "that value was sent for the key 2 (op 2)"),
         (register("200000000"), 4, "it may be a changed form of 200000007 (op 4)"),
-        (register("0"), 6, "the last value sent for that key was 5 (op 6)"),
-        (("set", adds + &op("read", "null", "[1,2]", "a")), 2, "that value was written to the key b (op 2)"),
-        (("list-append", append.to_owned()), 0, "that value was written to the key 7 (op 0)"),
+        (register("200000008"), 6, "the last write of that key that did not fail had 5 (op 6)"),
+        (register("0"), 6, "the last write of that key that did not fail had 5 (op 6)"),
+        (("set", adds + &op("read", "null", "[1,2]", "a")), 2, "that value was sent for the key b (op 2)"),
+        (("list-append", append.to_owned()), 0, "that value was sent for the key 7 (op 0)"),
     ] {
         let verdict = explained(checker, &history(&text));
         let anomaly = &verdict.anomalies[0];

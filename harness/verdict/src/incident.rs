@@ -84,8 +84,9 @@ pub enum Incident {
     DataOutside { file: Option<String> },
     /// A fault of the plan was never injected.
     NeverFired { step: String },
-    /// The start and the warm-up left too little of the budget for a fault.
-    NoTimeForFaults { seconds: u64 },
+    /// The start and the warm-up left too little of the budget for a fault. `error` is that of the last
+    /// request, if the warm-up was still waiting for one to succeed.
+    NoTimeForFaults { seconds: u64, error: Option<String> },
     /// The workload ended before a scenario did.
     ScenarioCutShort { name: String },
     /// No operation began during a scenario.
@@ -287,7 +288,12 @@ impl fmt::Display for Incident {
                 file.as_ref().map_or_default(|file| format!(", and one writes to {file:.200}"))
             ),
             Incident::NeverFired { step } => write!(f, "too little tested: {step}"),
-            Incident::NoTimeForFaults { seconds } => {
+            Incident::NoTimeForFaults { seconds, error: Some(error) } => write!(
+                f,
+                "too little tested: requests still failed when the --budget ended after {seconds} s, the last \
+                 with: {error:.200}"
+            ),
+            Incident::NoTimeForFaults { seconds, error: None } => {
                 write!(
                     f,
                     "too little tested: the --budget had no time for a fault; the run took {seconds} s without one"

@@ -164,7 +164,7 @@ fn weigh(
                 anomaly.details.extend(needed.map(|fault| ("needs_fault".to_owned(), fault.name().into())));
             }
             None => {
-                found.problems.push(inconclusive(&used, &symptom, &anomaly, rules.guarantees, record));
+                found.problems.push(inconclusive(&used, &symptom, &anomaly, rules, record));
                 note_crash_output(&symptom, &anomaly, &mut found.notes);
                 found.withdraw(&check);
                 return Some(used);
@@ -228,7 +228,7 @@ fn inconclusive(
     used: &ToleratedFailure,
     symptom: &Symptom,
     anomaly: &Anomaly,
-    guarantees: Guarantees,
+    rules: &Rules,
     record: &Record,
 ) -> Problem {
     let (cause, detail, advice) = match (used.tolerance, used.fault) {
@@ -237,10 +237,14 @@ fn inconclusive(
         (ToleranceRule::HeavyMix, _) => (
             Cause::Inconclusive,
             format!("at {}", used.from),
-            ". Raise `recovery-timeout`, or keep the load even with --set workload.arrivals=even",
+            if rules.conventions().lacks_system_file {
+                ". To keep the load even, add --set workload.arrivals=even"
+            } else {
+                ". Raise `recovery-timeout`, or keep the load even with --set workload.arrivals=even"
+            },
         ),
         _ => {
-            let detail = starvation::explanation(symptom, guarantees, record).unwrap_or_default();
+            let detail = starvation::explanation(symptom, rules.guarantees, record).unwrap_or_default();
             (Cause::Starved, detail, ". Give the test more CPU time, or lower the --rate")
         }
     };

@@ -1,13 +1,17 @@
 //! Constraints on an order, each of which says that one node precedes another.
 
+use std::collections::BTreeMap;
+
 use petgraph::graph::DiGraph;
 use rashomon_core::Anomaly;
 
 use super::history::SessionHistory;
-use crate::cycle;
+use crate::{Budget, cycle};
 
 /// Number of start nodes that are tried per strongly connected component to find a short cycle.
 const STARTS: usize = 64;
+/// A large component gets fewer of them, so that their searches visit at most about this many nodes.
+const MAX_VISITS: usize = 1 << 20;
 
 /// One node must precede another.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -51,18 +55,36 @@ impl Constraints {
         self.list.len() * (size_of::<Constraint>() + 24) + self.nodes as usize * 24
     }
 
-    /// A short cycle of constraints of these kinds. Without one, some order of the versions satisfies them
-    /// all.
-    pub(super) fn cycle(&self, kinds: u8) -> Option<Vec<Constraint>> {
-        let asked = || self.list.iter().filter(|constraint| constraint.kinds & kinds != 0);
-        let graph: DiGraph<(), ()> =
-            DiGraph::from_edges(asked().map(|constraint| (constraint.from, constraint.to)));
-        let cycles = cycle::components(&graph).map(|nodes| cycle::shortest_of(&graph, &nodes, STARTS));
+    fn of_kinds(&self, kinds: u8) -> impl Iterator<Item = &Constraint> {
+        self.list.iter().filter(move |constraint| constraint.kinds & kinds != 0)
+    }
+
+    fn graph(&self, kinds: u8) -> DiGraph<(), ()> {
+        DiGraph::from_edges(self.of_kinds(kinds).map(|constraint| (constraint.from, constraint.to)))
+    }
+
+    /// Whether the constraints of these kinds have a cycle. Without one, some order of the versions satisfies
+    /// them all.
+    pub(super) fn has_cycle(&self, kinds: u8) -> bool {
+        cycle::components(&self.graph(kinds)).next().is_some()
+    }
+
+    /// A cycle of constraints of these kinds, as short as the budget allows to find.
+    pub(super) fn cycle(&self, kinds: u8, budget: &Budget<'_>) -> Option<Vec<Constraint>> {
+        let graph = self.graph(kinds);
+        let has_time = |(position, _): &(usize, _)| *position == 0 || !(budget.expired)();
+        let components = cycle::components(&graph).enumerate().take_while(has_time);
+        let starts = |nodes: usize| (MAX_VISITS / nodes).clamp(1, STARTS);
+        let cycles = components.map(|(_, nodes)| cycle::shortest_of(&graph, &nodes, starts(nodes.len())));
         let cycle = cycles.min_by_key(Vec::len)?;
-        let next = cycle.iter().cycle().skip(1);
-        let between =
-            |(from, to): (&u32, &u32)| asked().find(|one| (one.from, one.to) == (*from, *to)).copied();
-        Some(cycle.iter().zip(next).filter_map(between).collect())
+        let steps = || cycle.iter().copied().zip(cycle.iter().copied().cycle().skip(1));
+        let mut found: BTreeMap<_, Option<Constraint>> = steps().map(|ends| (ends, None)).collect();
+        for constraint in self.of_kinds(kinds) {
+            found
+                .entry((constraint.from, constraint.to))
+                .and_modify(|first| *first = first.or(Some(*constraint)));
+        }
+        Some(steps().filter_map(|ends| found[&ends]).collect())
     }
 }
 

@@ -114,8 +114,14 @@ impl Decide for SessionGuarantees {
             return Ok(invalid(self.name(), anomaly));
         }
         let constraints = constraints(&sessions, budget)?;
-        let is_violated =
-            |guarantee: Guarantee| constraints.cycle(guarantee.checked_with() | INITIAL).is_some();
+        let mut violated = 0;
+        for guarantee in Guarantee::ALL {
+            budget.check(0, 0)?;
+            if constraints.has_cycle(guarantee.checked_with() | INITIAL) {
+                violated |= guarantee.bit();
+            }
+        }
+        let is_violated = |guarantee: Guarantee| violated & guarantee.bit() != 0;
         let do_reads_go_back = is_violated(Guarantee::MonotonicReads);
         let state = |guarantee: Guarantee| {
             if !is_violated(guarantee) {
@@ -130,7 +136,7 @@ impl Decide for SessionGuarantees {
             Guarantee::ALL.into_iter().map(|guarantee| (guarantee.name(), state(guarantee))).collect();
         budget.check(0, 0)?;
         let kinds = self.guarantees.iter().fold(INITIAL, |bits, guarantee| bits | guarantee.checked_with());
-        let verdict = match constraints.cycle(kinds) {
+        let verdict = match constraints.cycle(kinds, budget) {
             None => {
                 let (versions, keys) = (sessions.versions.len(), sessions.keys);
                 let summary =
@@ -163,9 +169,9 @@ fn constraints(sessions: &SessionHistory<'_>, budget: &Budget<'_>) -> Result<Con
     }
     for accesses in sessions.sessions.values() {
         let mut session = Session::default();
-        for access in accesses {
+        for (access, step) in accesses.iter().zip(0..) {
             session.add(&mut constraints, access);
-            budget.check(1, constraints.bytes())?;
+            budget.check(step, constraints.bytes())?;
         }
     }
     Ok(constraints)

@@ -58,7 +58,7 @@ impl Output {
             Output::Summary => {
                 let has_same_extension = |other: &PathBuf| other.extension() == file.extension();
                 let is_input = has_input_extension || named_files().filter(has_same_extension).count() > 1;
-                !is_executable && (extension.is_none() || !is_input)
+                !is_executable && !precedes_neighbour(file) && (extension.is_none() || !is_input)
             }
             Output::History => !is_executable || has_input_extension,
         }
@@ -208,6 +208,12 @@ fn is_input(file: &Metadata, input: Option<&Path>) -> bool {
     is_open_as(file, io::stdin())
         || input.is_some_and(is_at)
         || named_files().filter(|path| is_at(path)).count() > 1
+}
+
+/// Whether the argument after `file` is another file of its folder, as when a pattern has matched both.
+fn precedes_neighbour(file: &Path) -> bool {
+    let next = std::env::args_os().map(PathBuf::from).skip_while(|word| word != file).nth(1);
+    next.is_some_and(|next| next.exists() && next.parent() == file.parent())
 }
 
 /// The files that the arguments name, also in the form `--flag=FILE`. A list of flags would miss the next

@@ -1,6 +1,6 @@
 //! The systems that the arguments of a command name.
 
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 use clap::Args;
 use rashomon_plan::{Environment, Mode, PlanError, registry, schedule};
@@ -61,10 +61,18 @@ impl Candidate {
 }
 
 impl SuiteArguments {
-    /// The arguments that select systems, as they were given.
+    /// The arguments that select systems.
     pub(super) fn words(&self, flags: &PlanArguments) -> Vec<String> {
         let all = self.all.then(|| "--all".to_owned());
-        all.into_iter().chain(flags.fields.system.clone()).chain(self.others.clone()).collect()
+        let words: Vec<String> =
+            all.into_iter().chain(flags.fields.system.clone()).chain(self.others.clone()).collect();
+        // A pattern such as `*` may match a file with the name of a built-in system, which must not replace it.
+        let is_pattern = words.len() > 1
+            && words.iter().all(|word| {
+                word.contains(char::REPLACEMENT_CHARACTER) || Path::new(word).symlink_metadata().is_ok()
+            });
+        let is_hidden = |word: &str| is_pattern && Path::new(word).is_file() && is_built_in(word);
+        words.into_iter().map(|word| if is_hidden(&word) { format!("./{word}") } else { word }).collect()
     }
 
     /// The selected systems, each once. There is at least one.
@@ -106,6 +114,12 @@ impl SuiteArguments {
         let baseline = self.baseline.as_ref().map(|folder| Baseline::read(folder, &systems)).transpose();
         baseline.map_err(|error| CommandError::usage(&format!("--baseline: {error}")))
     }
+}
+
+/// Whether a word names a reference system, one of their families, or a bundled system file.
+fn is_built_in(word: &str) -> bool {
+    let is_family = registry::systems().iter().any(|system| system.info.family == word);
+    is_family || registry::names().contains(&word)
 }
 
 /// The names by which results show systems, each given as its argument and its own name. Two files or

@@ -26,12 +26,13 @@ fn correct() -> String {
 fn each_odd_file_gets_its_row_with_the_cause() {
     let folder = tempfile::tempdir().unwrap();
     let (good, long) = (correct(), "n".repeat(250));
-    let files: [(&[u8], &str, &str); 8] = [
+    let files: [(&[u8], &str, &str); 9] = [
         (b"plain", &good, "\"valid\""),
         (long.as_bytes(), &good, "\"valid\""),
         (b"del\x7f", &good, "\"valid\""),
         (b"crlf", &good.replace('\n', "\r\n"), "its first line ends with CRLF"),
         (b"syntax", "#!/bin/sh\necho 'SyntaxError: no' >&2\nexit 1", "status 1: SyntaxError: no"),
+        (b"raft", "#!/bin/sh\nexit 3", "exited with status 3"),
         (b"M\xfcller", &good, "its name is not UTF-8"),
         (b"meta.yml", "student: 7", "\"unknown\""),
         (b"folder", "", "it is a folder"),
@@ -71,5 +72,18 @@ fn no_output_goes_into_a_program() {
             support::run(&folder, &format!("{command} {name}")).exits(254).logs("another kind of content");
             assert_eq!(fs::read_to_string(&file).unwrap(), text);
         }
+    }
+}
+
+#[apply(live_test!)]
+fn a_summary_without_its_name_spares_a_program_that_cannot_run() {
+    let folder = tempfile::tempdir().unwrap();
+    for name in ["ada.js", "bob"] {
+        fs::write(folder.path().join(name), "print(1)").unwrap();
+    }
+    for files in ["ada.js bob", "bob ada.js"] {
+        support::run(&folder, &format!("explore --summary {files}"))
+            .exits(254)
+            .logs("another kind of content");
     }
 }

@@ -178,3 +178,27 @@ fn values_from_before_an_excerpt_do_not_take_the_headline() {
     let text = check(&folder, "excerpt.edn", 1, "the file begins at index 32000");
     assert!(!text.split("index from").next().unwrap().contains("garbage-read on"), "{text}");
 }
+
+#[test]
+fn the_drawings_of_a_cycle_have_the_indices_of_the_file() {
+    let folder = tempfile::tempdir().unwrap();
+    let events = [
+        ("invoke", "[:append 1 5]", 0),
+        ("ok", "[:append 1 5]", 0),
+        ("invoke", "[:r 1 nil]", 1),
+        ("ok", "[:r 1 []]", 1),
+        ("invoke", "[:r 1 nil]", 1),
+        ("ok", "[:r 1 [5]]", 1),
+    ];
+    let line = |(number, (kind, step, process)): (u32, _)| {
+        format!(
+            "{{:index {}, :type :{kind}, :f :txn, :value [{step}], :process {process}}}\n",
+            100 + 10 * number
+        )
+    };
+    write(&folder, "cycle.edn", (0..).zip(events).map(line).collect::<String>());
+    check(&folder, "cycle.edn --report cycle.html --dot cycle.dot", 1, "G-single-realtime");
+    let read = |name| std::fs::read_to_string(folder.path().join(name)).unwrap();
+    assert!(read("cycle.dot").contains("events 100-110"), "{}", read("cycle.dot"));
+    assert!(read("cycle.html").contains("ended at event 110") && !read("cycle.html").contains("at event 1,"));
+}

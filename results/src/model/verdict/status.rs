@@ -76,9 +76,10 @@ impl Status {
     }
 }
 
-/// Leaves out the label of each reason for an unknown verdict that has the same one as the reason before it.
+/// Leaves out what a reason for an unknown verdict repeats of the one before it: its label, or all of it.
 fn without_repeated_labels(mut reasons: Vec<String>) -> Vec<String> {
     const LABEL: &str = "too little tested: ";
+    reasons.dedup();
     for position in (1..reasons.len()).rev() {
         if reasons[position - 1].starts_with(LABEL) && reasons[position].starts_with(LABEL) {
             reasons[position].drain(..LABEL.len());

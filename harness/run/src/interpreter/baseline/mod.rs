@@ -38,6 +38,8 @@ pub(crate) struct Baseline {
     pub(super) rehearsed_steps: usize,
     /// Whether a wrong system file may explain the anomalies of checkers, since no rehearsal has passed.
     pub(super) is_file_unproven: bool,
+    /// The error of the latest request, if no node has executed it.
+    pub(super) last_failure: Option<String>,
     pub(super) writes: Writes,
     pub(super) selectors: Selectors,
     /// For each node, whether a final read that is sent to it may be served by another node.
@@ -74,6 +76,7 @@ impl Baseline {
             first_start: Time::ZERO,
             rehearsed_steps: 0,
             is_file_unproven: false,
+            last_failure: None,
             writes: Writes::new(kind.is_black_box()),
             selectors: Selectors::default(),
             fallbacks: SmallMap::new(),

@@ -150,6 +150,7 @@ impl Interpreter<'_> {
             self.observe_event(op.time, node, &ack);
         }
         self.baseline.writes.observe(completed);
+        self.baseline.last_failure = op.error.as_ref().filter(|_| answered.is_none()).cloned();
         self.recovery.recent_writes.observe(completed, !self.faults.active.is_empty());
         if let Some(incident) = reappearance(self) {
             self.reporter.incident_once(op.time, incident);

@@ -233,7 +233,8 @@ impl<'a> Interpreter<'a> {
             let has_fault = self.faults.injected().iter().any(|fault| fault.from >= self.main_phase.start());
             if tested.is_zero() || !has_fault && !self.plan.kinds().is_empty() {
                 let seconds = now.as_secs_f64().ceil() as u64;
-                self.reporter.silent_incident(now, Incident::NoTimeForFaults { seconds });
+                let error = self.baseline.last_failure.take().filter(|_| tested.is_zero());
+                self.reporter.silent_incident(now, Incident::NoTimeForFaults { seconds, error });
             } else if let Some(limit) = fixed_length(self.plan).filter(|limit| tested < *limit) {
                 let tested = tested.as_secs_f64();
                 let text =
