@@ -88,8 +88,8 @@ impl<'h> Entry<'h> {
         own.into_iter().chain(read.copied()).min_by_key(completed)
     }
 
-    /// For the writes of a value that have not failed: the index of each invocation, and the write up to there
-    /// that ends last. That one is the least likely to have been replaced.
+    /// For the writes of a value that have not failed: the index of each invocation, and the write up to
+    /// there that ends last. That one is the least likely to have been replaced.
     fn latest_writes(&self, value: &str) -> Vec<(u64, Written<'h>)> {
         let mut latest: Vec<(u64, Written<'h>)> = Vec::new();
         let ended = |(_, end): &Written<'h>| end.as_ref().map_or(u64::MAX, completed);

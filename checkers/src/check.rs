@@ -80,8 +80,8 @@ pub fn check(recording: &Recording, question: &Question, budget: &Budget<'_>) ->
     }
 }
 
-/// [Completes the proofs](proofs::complete) of a verdict on a file of this format. `history` contains at least
-/// the operations of the anomalies.
+/// [Completes the proofs](proofs::complete) of a verdict on a file of this format. `history` contains at
+/// least the operations of the anomalies.
 #[doc(hidden)]
 pub fn complete_proofs(verdict: &mut Verdict, format: Format, question: &Question, history: &History) {
     if verdict.anomalies.is_empty() || !is_builtin(&verdict.checker) {

@@ -77,6 +77,8 @@ pub(crate) type Offsets = BTreeMap<String, u64>;
 const OPTIONS: &[WorkloadOption] = &options::keyed(Reads.of(40, (30, 80)), 4);
 /// The most keys that a consumer polls.
 const MAX_ASSIGNED: usize = 3;
+/// The most bytes of keys in one commit. That is enough for the longest keys that a consumer polls.
+const MAX_COMMITTED_BYTES: usize = 3 << 10;
 /// How many logs a consumer polls in one request at the end of a run.
 const LOGS_AT_ONCE: usize = 4;
 
@@ -186,6 +188,16 @@ fn last_polled(completion: &Op) -> Offsets {
 }
 
 impl Consumer {
+    /// The offsets to commit. A system may store them in one record, so some are left out if keys are long.
+    fn next_commit(&self) -> BTreeMap<&String, &u64> {
+        let mut bytes = 0;
+        let fits = |(key, _): &(&String, &u64)| {
+            bytes += key.len();
+            bytes <= MAX_COMMITTED_BYTES
+        };
+        self.uncommitted.iter().take_while(fits).collect()
+    }
+
     /// Advances the consumer's offsets past the messages that a poll returned.
     pub(crate) fn advance(&mut self, polled: &Op) {
         for (key, last) in last_polled(polled) {
@@ -213,7 +225,7 @@ impl Generator<Invocation> for Kafka {
                 invocation("assign", json!(keys))
             }
             Choice::Write(..33) if !consumer.uncommitted.is_empty() => {
-                invocation("commit", json!(consumer.uncommitted))
+                invocation("commit", json!(consumer.next_commit()))
             }
             Choice::Write(_) => {
                 self.last_sent += 1;

@@ -27,7 +27,8 @@ pub fn cite_labels(verdict: &mut Verdict, labels: &Labels) {
     }
 }
 
-/// The same for a line of a graph. A vertex has its events in quotes, and an edge may have a key of the user's.
+/// The same for a line of a graph. A vertex has its events in quotes, and an edge may have a key of the
+/// user's.
 fn relabelled_vertex(line: &str, labels: &Labels) -> String {
     if line.contains(" -> ") {
         return line.to_owned();

@@ -1,7 +1,7 @@
 //! The indices that events have in the user's file.
 //!
-//! Checkers number events densely from 0. A file of Jepsen's may be an excerpt, have gaps, or lack invocations
-//! that are added when it is read. What people see must still lead them to the right line.
+//! Checkers number events densely from 0. A file of Jepsen's may be an excerpt, have gaps, or lack
+//! invocations that are added when it is read. What people see must still lead them to the right line.
 
 use serde::Serialize;
 

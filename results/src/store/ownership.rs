@@ -1,7 +1,8 @@
 //! Decides whether Rashomon has written a file, and so may replace it.
 //!
 //! A folder for results may be any folder of the user, with a page or a link that has one of our names. So
-//! [`OwnFile`] lists every file that a command writes there, and no other file outside a run is ever replaced.
+//! [`OwnFile`] lists every file that a command writes there, and no other file outside a run is ever
+//! replaced.
 
 use std::fs::{self, File};
 use std::io::{ErrorKind, Read};

@@ -224,7 +224,8 @@ pub(crate) fn keys(anomaly: &Anomaly) -> impl Iterator<Item = &str> {
 }
 
 /// At most `limit` operations of `core`, or more if a reader needs more: those that are `impossible`, their
-/// writers, the context, and those that the explanation names. The others are the last ones, or the first of a cycle.
+/// writers, the context, and those that the explanation names. The others are the last ones, or the first of
+/// a cycle.
 pub fn essential<'a>(
     anomaly: &Anomaly,
     core: &[Pair<'a>],

@@ -56,7 +56,8 @@ impl Bounds {
         i128::from(value) - i128::from(value).clamp(self.least, self.greatest)
     }
 
-    /// Whether a read with these bounds may have returned `value` from a sum that was already wrong by `excess`.
+    /// Whether a read with these bounds may have returned `value` from a sum that was already wrong by
+    /// `excess`.
     pub(super) fn may_hide(self, value: i64, excess: i128) -> bool {
         let right = i128::from(value) - excess;
         if excess > 0 { right >= self.least } else { right <= self.greatest }
@@ -120,8 +121,8 @@ impl Counters {
 }
 
 impl Operations {
-    /// The evidence for a wrong read: the last adds, and the read itself. An earlier read would mislead, since
-    /// it may be wrong too, and within its bounds only by chance.
+    /// The evidence for a wrong read: the last adds, and the read itself. An earlier read would mislead,
+    /// since it may be wrong too, and within its bounds only by chance.
     pub(super) fn leading_to(&self, read: Cited) -> Vec<Cited> {
         let begun = &self.adds[..self.adds.partition_point(|(add, _)| add.index() < read.completed())];
         let adds = begun.iter().rev().take(CITED_ADDS).map(|(add, _)| *add);

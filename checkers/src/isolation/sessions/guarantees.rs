@@ -169,9 +169,10 @@ fn constraints(sessions: &SessionHistory<'_>, budget: &Budget<'_>) -> Result<Con
     }
     for accesses in sessions.sessions.values() {
         let mut session = Session::default();
-        for (access, step) in accesses.iter().zip(0..) {
+        for access in accesses {
             session.add(&mut constraints, access);
-            budget.check(step, constraints.bytes())?;
+            // One read of an old version may add a constraint for each write of its session.
+            budget.check(0, constraints.bytes())?;
         }
     }
     Ok(constraints)

@@ -182,8 +182,8 @@ pub(crate) fn copy_run(run: &Path, out: &Path) -> Result<PathBuf, String> {
     Ok(target)
 }
 
-/// Copies files and folders. A link is left out, since a node may have pointed it at a file of this machine.
-/// So is what a node has made unreadable.
+/// Copies files and folders, except what a node has made unreadable. A link is left out too, since a node may
+/// have pointed it at a file of this machine.
 fn copy_content(from: &Path, to: &Path) -> Result<(), String> {
     let nodes = from.join("nodes");
     for entry in WalkDir::new(from).min_depth(1) {

@@ -66,7 +66,8 @@ impl SuiteArguments {
         let all = self.all.then(|| "--all".to_owned());
         let words: Vec<String> =
             all.into_iter().chain(flags.fields.system.clone()).chain(self.others.clone()).collect();
-        // A pattern such as `*` may match a file with the name of a built-in system, which must not replace it.
+        // A pattern such as `*` may match a file with the name of a built-in system, which must not replace
+        // it.
         let is_pattern = words.len() > 1
             && words.iter().all(|word| {
                 word.contains(char::REPLACEMENT_CHARACTER) || Path::new(word).symlink_metadata().is_ok()

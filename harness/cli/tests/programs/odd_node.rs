@@ -1,4 +1,5 @@
-//! A single node for Maelstrom's workloads `echo`, `broadcast` and `lin-kv`. Its argument names one odd habit.
+//! A single node for Maelstrom's workloads `echo`, `broadcast` and `lin-kv`. Its argument names one odd
+//! habit.
 
 #![expect(unreachable_pub, reason = "the library is that of the examples")]
 

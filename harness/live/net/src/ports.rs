@@ -45,8 +45,8 @@ pub(crate) trait Ports: Debug + Send + 'static {
         None
     }
 
-    /// Handles the loss of a message for which the queue of delayed ones had no room. A network of packets may
-    /// lose some at any time.
+    /// Handles the loss of a message for which the queue of delayed ones had no room. A network of packets
+    /// may lose some at any time.
     fn observe_full_queue(&mut self, _link: Link) {}
 
     /// Passes on what `send` has only queued.

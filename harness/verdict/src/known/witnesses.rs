@@ -97,8 +97,8 @@ impl<'h> Witnesses<'h> {
         let position = |event: &Op| all.partition_point(|op| op.index < event.index);
         let mut between = all[position(witness)..position(cited)].iter().copied();
         let precedes = |first: &Op, second: &Op| first.index < self.invocation(second).index;
-        // The adds that such a checker cites do not show that all was well. Neither does every read within its
-        // bounds.
+        // The adds that such a checker cites do not show that all was well. Neither does every read within
+        // its bounds.
         if self.checker == "counter" {
             let last_right = detail(anomaly, "last_right").and_then(|index| completion(self.history, index));
             return (last_right.or(all.first().copied()).unwrap_or(witness), cited);

@@ -1,4 +1,5 @@
-//! Holds each program of a class to its share of the time and of the disk, so that none costs another its row.
+//! Holds each program of a class to its share of the time and of the disk, so that none costs another its
+//! row.
 
 use std::fs::{self, Permissions};
 use std::os::unix::fs::PermissionsExt;

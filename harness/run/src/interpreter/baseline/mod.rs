@@ -14,7 +14,9 @@ mod tests;
 use std::time::Duration;
 
 use rashomon_core::generator::Invocation;
-use rashomon_core::{ActiveClock, Fallback, Kind, NodeId, Reason, ReasonKind, Recovery, SmallMap, Time};
+use rashomon_core::{
+    ActiveClock, Fallback, Kind, NodeId, Reason, ReasonKind, Recovery, SmallMap, SmallSet, Time,
+};
 use rashomon_plan::Plan;
 use rashomon_verdict::recovery::{Expectation, SampleResult, Signal, SignalBaseline, has_worked};
 use rashomon_verdict::thresholds::{FIRST_STARTS, UNDECLARED_ERRORS, WINDOW};
@@ -40,6 +42,8 @@ pub(crate) struct Baseline {
     pub(super) is_file_unproven: bool,
     /// The error of the latest request, if no node has executed it.
     pub(super) last_failure: Option<String>,
+    /// The names of the operations that some node has executed.
+    pub(super) executed: SmallSet<String>,
     pub(super) writes: Writes,
     pub(super) selectors: Selectors,
     /// For each node, whether a final read that is sent to it may be served by another node.
@@ -77,6 +81,7 @@ impl Baseline {
             rehearsed_steps: 0,
             is_file_unproven: false,
             last_failure: None,
+            executed: SmallSet::new(),
             writes: Writes::new(kind.is_black_box()),
             selectors: Selectors::default(),
             fallbacks: SmallMap::new(),
@@ -109,6 +114,16 @@ impl Baseline {
         self.errors.is_some()
             && self.fallbacks.values().any(|fallback| *fallback != Fallback::Never)
             && self.fallbacks.keys().map(results).all(|results| results.total == 0 || has_worked(results))
+    }
+
+    /// Takes note of any request, also after the first fault.
+    pub(super) fn observe(&mut self, completed: &Completed) {
+        let Completed { op, answered, .. } = completed;
+        self.writes.observe(completed);
+        self.last_failure = op.error.as_ref().filter(|_| answered.is_none()).cloned();
+        if answered.is_some() && !self.executed.contains(&op.f) {
+            self.executed.insert(op.f.clone());
+        }
     }
 
     /// Forgets the replies of a warm-up that is repeated.
@@ -194,7 +209,8 @@ impl Baseline {
     }
 
     /// How a request counts towards the share of errors. `None` if it has failed as it may in a healthy
-    /// system, or with a malformed reply, which is a violation by itself. `may_block` says whether such a system may let it wait.
+    /// system, or with a malformed reply, which is a violation by itself. `may_block` says whether such a
+    /// system may let it wait.
     pub(super) fn result_of(&self, completed: &Completed, may_block: bool) -> Option<SampleResult> {
         let Completed { open, op, .. } = completed;
         let result = completed.result_without_retries();

@@ -149,8 +149,7 @@ impl Interpreter<'_> {
             let ack = AnyProbe::event(ProbeKind::ACK.record().with("f", &*open.invocation.f));
             self.observe_event(op.time, node, &ack);
         }
-        self.baseline.writes.observe(completed);
-        self.baseline.last_failure = op.error.as_ref().filter(|_| answered.is_none()).cloned();
+        self.baseline.observe(completed);
         self.recovery.recent_writes.observe(completed, !self.faults.active.is_empty());
         if let Some(incident) = reappearance(self) {
             self.reporter.incident_once(op.time, incident);

@@ -261,8 +261,9 @@ fn check_completion(
     let missing: usize = readers.values().map(|reader| reader.left.len() + reader.late.len()).sum();
     let missing_text = format!("{missing} of {} final reads are missing", done + missing);
     for mut reader in readers.into_values() {
-        // Without a rehearsal, nothing shows that the system has ever understood such a request.
-        if reader.is_rejected && run.baseline().rehearsed_steps == 0 {
+        // If the system has never understood such a request, the workload does not fit it.
+        let is_unknown = |(_, op): &(Invocation, Op)| !run.baseline().executed.contains(&op.f);
+        if reader.is_rejected && reader.failed.as_ref().is_some_and(is_unknown) {
             continue;
         }
         // If the time has run out, a read may have failed just once.

@@ -20,8 +20,8 @@ use rashomon_core::generator::Keys;
 use rashomon_core::rpc::Body;
 use rashomon_core::{
     ActiveClock, Call, Cause, Counter, Disruption, Event as WorldEvent, FaultId, Impact, Inspection,
-    Instrumentation, Kind, Link, Op, Outcome, Problem, SmallMap, Stall, StallSource, Stalls, TestCommand,
-    TestFailure, Usage, UserTests, Value, WorldError,
+    Instrumentation, Kind, Link, Op, Outcome, Problem, Reason, ReasonKind, SmallMap, Stall, StallSource,
+    Stalls, TestCommand, TestFailure, Usage, UserTests, Value, WorldError,
 };
 use rashomon_plan::Request;
 use rashomon_results::ScheduleEvent::{self, Healed, Injected, Intent};
@@ -620,6 +620,20 @@ fn a_system_need_not_recover_after_the_harness_has_ended_a_node() {
     assert_eq!(anomalies(&after(None)), ["unreadable"]);
     let record = after(Some(WorldEvent::LostControl { node: NodeId(1) }));
     assert_eq!((anomalies(&record).len(), verdict(&record).problems[0].cause), (0, Cause::Harness));
+}
+
+#[test]
+fn a_rejected_final_read_is_a_violation_only_if_such_reads_have_worked() {
+    let rejecting_from = |time: Time| {
+        let mut world = FakeWorld::new(move |now, call| {
+            let rejection = Reason { kind: ReasonKind::Rejected, text: "the key is too long".to_owned() };
+            Some((MS * 50, if now < time { reply(call) } else { Outcome::Fail(rejection) }))
+        });
+        interpret(&plan(CALM), &mut world, vec![]).0
+    };
+    let record = rejecting_from(Time::ZERO);
+    assert_eq!((anomalies(&record).len(), verdict(&record).problems[0].cause), (0, Cause::Rejected));
+    assert_eq!(anomalies(&rejecting_from(Time::ZERO + MS * 500)), ["unreadable"]);
 }
 
 #[test]
