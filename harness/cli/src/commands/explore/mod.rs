@@ -266,7 +266,10 @@ impl Explore<'_> {
         } else if let Some((reason, case)) = reason.zip(sweep.cases.last_mut())
             && case.status == Status::Unknown
         {
+            // This replaces what the run and the search say about their interruption.
             (case.summary, case.vacuous) = (reason, false);
+            case.findings.clear();
+            sweep.errors.clear();
         }
         let (suite, results) = self.conclude(sweep, results);
         Part { suite, results, experience: self.experience, span: start..Instant::now(), excess }
