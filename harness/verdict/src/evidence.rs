@@ -180,7 +180,10 @@ mod tests {
             let out = tempfile::tempdir().unwrap();
             let run = CheckedRun::in_memory(Facts::default(), History::default(), &[], Limits::default());
             let folder = RunFolder::create(out.path(), "run").unwrap();
-            folder.write_plan(&serde_json::json!({"version": 1})).unwrap();
+            // A log is replaced only in a folder that has the files of a run.
+            for file in [folder.plan_file(), folder.history_file()] {
+                std::fs::write(file, "").unwrap();
+            }
             Stored { run, folder, _out: out }
         }
 
