@@ -17,7 +17,7 @@ struct Write<'h> {
     value: &'h Value,
 }
 
-/// Whether an anomaly is about a value that nobody has written.
+/// Whether an anomaly is about a value that no operation has written.
 pub(super) fn is_from_nowhere(anomaly: &Anomaly) -> bool {
     let of_collections = ["phantom-element", "phantom-dequeue", "phantom-pop", "phantom-poll"];
     anomaly.name.starts_with("garbage-") || of_collections.contains(&&*anomaly.name)

@@ -36,7 +36,7 @@ fn only_maelstroms_command_has_its_schemas_and_its_single_final_read() {
 #[apply(live_test!)]
 fn every_echo_needs_its_reply() {
     let flags = "maelstrom -w echo --node-count 1 --time-limit 1";
-    run("deaf", flags).0.ended.exits(1).prints("of all operations succeeded");
+    run("unanswered", flags).0.ended.exits(1).prints("of all operations succeeded");
 }
 
 #[apply(live_test!)]

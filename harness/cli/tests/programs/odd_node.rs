@@ -68,7 +68,7 @@ impl Program for OddNode {
         }
         let body = &request.body;
         match (&*self.habit, body["type"].as_str()) {
-            ("deaf", _) if self.requests == 10 => {}
+            ("unanswered", _) if self.requests == 10 => {}
             // The receiver of the flood stops reading.
             ("flood", None) => {
                 Command::new("sh").args(["-c", "kill -STOP $PPID"]).status().expect("there is a shell");
