@@ -1,6 +1,6 @@
 //! Workloads g-counter and pn-counter: nodes send each other what each of them has added and subtracted.
 //!
-//! The bug `overwrite` forgets what this node has added since the sender of a message last received its sums.
+//! With the bug `one-sum`, all nodes share one sum, and the larger value wins. Concurrent adds are then lost.
 
 use std::collections::BTreeMap;
 
@@ -9,14 +9,14 @@ use serde_json::{Value, json};
 use crate::node::{Message, Node, Program};
 
 pub struct Counter {
-    overwrites: bool,
+    has_one_sum: bool,
     /// What each node has added and subtracted.
     sums: BTreeMap<String, [i64; 2]>,
 }
 
 impl Counter {
     pub fn new(bug: &str) -> Counter {
-        Counter { overwrites: bug == "overwrite", sums: BTreeMap::new() }
+        Counter { has_one_sum: bug == "one-sum", sums: BTreeMap::new() }
     }
 }
 
@@ -25,15 +25,15 @@ impl Program for Counter {
         match request.body["type"].as_str() {
             Some("add") => {
                 let delta = request.body["delta"].as_i64().unwrap_or_default();
-                self.sums.entry(node.me.clone()).or_default()[usize::from(delta < 0)] += delta.abs();
+                let owner = if self.has_one_sum { "all" } else { &node.me };
+                self.sums.entry(owner.to_owned()).or_default()[usize::from(delta < 0)] += delta.abs();
                 node.reply(&request, json!({"type": "add_ok"}));
             }
             Some("merge") => {
                 for (name, theirs) in request.body["sums"].as_object().into_iter().flatten() {
                     let mine = self.sums.entry(name.clone()).or_default();
                     for (mine, theirs) in mine.iter_mut().zip(theirs.as_array().into_iter().flatten()) {
-                        let theirs = theirs.as_i64().unwrap_or_default();
-                        *mine = if self.overwrites { theirs } else { theirs.max(*mine) };
+                        *mine = theirs.as_i64().unwrap_or_default().max(*mine);
                     }
                 }
             }

@@ -124,8 +124,8 @@ fn g_set() {
 
 #[apply(live_test!)]
 fn counters() {
-    converges("g-counter", "counter", "overwrite", "wrong-sum");
-    converges("pn-counter", "counter", "overwrite", "wrong-sum");
+    converges("g-counter", "counter", "one-sum", "wrong-sum");
+    converges("pn-counter", "counter", "one-sum", "wrong-sum");
 }
 
 #[apply(live_test!)]
