@@ -25,6 +25,7 @@ mod counter;
 mod echo;
 mod effects;
 mod election;
+mod emptying;
 mod eventual_counter;
 mod eventual_set;
 mod expected;

@@ -117,6 +117,11 @@ impl OverwriteGuard {
         keys.first() + WRITE_ONCE_OFFSET
     }
 
+    /// All write-once keys so far.
+    pub(crate) fn write_once_keys(&self, keys: &Keys) -> impl Iterator<Item = String> {
+        self.created.clone().map(|key| name(key, keys))
+    }
+
     fn is_unread(&self, key: &str) -> bool {
         key.parse().is_ok_and(|key| self.unread.contains(&key))
     }

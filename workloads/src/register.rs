@@ -9,6 +9,7 @@ use rashomon_core::rpc::Body;
 use rashomon_core::{Kind, Op, Rng, Value};
 
 use crate::Field;
+use crate::emptying::Emptying;
 use crate::expected::Versions;
 use crate::latest::LatestWrites;
 use crate::numbers::Numbers;
@@ -41,6 +42,8 @@ pub struct Register {
     has_cas: bool,
     /// The share of deletes among the changes, in percent.
     deletes: u64,
+    /// Replaces the usual operations while the mix [deletes every key](Mix::emptying).
+    emptying: Option<Emptying>,
     /// The key of the latest delete, until a read is sent to it. A write would hide that a program has
     /// acknowledged the delete and kept the key.
     unread_delete: Option<String>,
@@ -189,6 +192,7 @@ impl Register {
             may_miss: false,
             has_cas: true,
             deletes: 0,
+            emptying: None,
             unread_delete: None,
             cas_count: None,
             has_only_integers: false,
@@ -241,6 +245,9 @@ impl Default for Register {
 
 impl Generator<Invocation> for Register {
     fn next(&mut self, context: &mut GeneratorContext<'_>) -> Next<Invocation> {
+        if let Some(emptying) = &mut self.emptying {
+            return Next::Do(context.thread(), emptying.next());
+        }
         let mut key = self.keys.draw(context.rng);
         let (choice, mut is_new_key) = (self.keys.choose(context.rng), false);
         if let Some(guard) = &mut self.guard {
@@ -273,6 +280,9 @@ impl Generator<Invocation> for Register {
         let Some(key) = &op.key else { return };
         if let Some(guard) = &mut self.guard {
             guard.update(thread, op.kind, || Access::of(key.parse().map(|key| (key, op.f != "read"))));
+        }
+        if let Some(emptying) = &mut self.emptying {
+            emptying.update(key, op);
         }
         if op.kind == Kind::Ok && op.f == "delete" {
             self.unread_delete = Some(key.clone());
@@ -319,6 +329,14 @@ impl Workload for Register {
     fn set_mix(&mut self, mix: Mix) {
         self.keys.set_mix(mix);
         self.deletes = mix.get(MixOption::Deletes).unwrap_or(self.deletes);
+        self.emptying = mix.is_emptying().then(|| {
+            let write_once = self.guard.iter().flat_map(|guard| guard.write_once_keys(&self.keys));
+            Emptying::new(self.keys.all().iter().cloned().chain(write_once).collect())
+        });
+    }
+
+    fn has_emptied_store(&self) -> bool {
+        self.emptying.as_ref().is_some_and(Emptying::is_done)
     }
 
     fn read_back(&self, write: &Invocation) -> Option<Invocation> {
@@ -451,6 +469,37 @@ mod tests {
             };
             assert_eq!(read.key.as_deref(), Some(key));
         }
+    }
+
+    #[test]
+    fn the_emptying_mix_deletes_every_key_and_then_writes_nothing() {
+        let (mut register, mut rng) = (Register::new(), Seed(1).rng());
+        register.test_storage();
+        let mut store = BTreeSet::new();
+        let mut serve = |register: &mut Register, count| {
+            for _ in 0..count {
+                let stalls = &rashomon_core::Stalls::NONE;
+                let mut context =
+                    GeneratorContext { now: Time::ZERO, stalls, free: &[0], threads: 1, rng: &mut rng };
+                let Next::Do(_, asked) = register.next(&mut context) else { panic!("it never waits") };
+                match &*asked.f {
+                    "read" => {}
+                    "delete" => drop(store.remove(&asked.key)),
+                    _ => drop(store.insert(asked.key.clone())),
+                }
+                for kind in [Kind::Invoke, Kind::Ok] {
+                    let op = Op::new(rashomon_core::Process::Client(0), kind, &*asked.f, asked.value.clone());
+                    register.update(0, &Op { key: asked.key.clone(), ..op });
+                }
+            }
+            store.len()
+        };
+        assert!(serve(&mut register, 2000) > 30, "some keys have retired, and some were written only once");
+        register.set_mix(Mix::emptying());
+        assert!(!register.has_emptied_store());
+        assert_eq!((serve(&mut register, 200), register.has_emptied_store()), (0, true));
+        register.set_mix(Mix::defaults(OPTIONS));
+        assert!(serve(&mut register, 50) > 0);
     }
 
     #[test]

@@ -273,6 +273,12 @@ pub trait Workload: Generator<Invocation> {
         }
     }
 
+    /// Whether the mix [deletes every key](Mix::emptying), and none is left.
+    #[doc(hidden)]
+    fn has_emptied_store(&self) -> bool {
+        false
+    }
+
     /// Whether a client has state that its next requests need, such as a lock. Otherwise the run may let it
     /// pause for long, and may give its connection to another client.
     #[doc(hidden)]

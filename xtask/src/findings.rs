@@ -63,24 +63,18 @@ struct Measurement {
 
 pub(crate) fn run(arguments: &Arguments) -> Result<()> {
     let binary = runs::binary()?;
-    let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("..");
     let (mut findings, mut unknown) = (Vec::new(), arguments.names.clone());
-    for folder in folders(&root.join("systems/programs"))? {
-        let Ok(json) = fs::read_to_string(folder.join("findings.json")) else { continue };
-        let all: Vec<Value> = serde_json::from_str(&json)
-            .with_context(|| folder.join("findings.json").display().to_string())?;
-        for finding in all {
-            let is_named = |wanted: &String| finding["finding"] == *wanted || folder.ends_with(wanted);
-            unknown.retain(|name| !is_named(name));
-            if arguments.names.is_empty() || arguments.names.iter().any(is_named) {
-                findings.push(finding);
-            }
+    for (folder, finding) in all()? {
+        let is_named = |wanted: &String| finding["finding"] == *wanted || folder == *wanted;
+        unknown.retain(|name| !is_named(name));
+        if arguments.names.is_empty() || arguments.names.iter().any(is_named) {
+            findings.push(finding);
         }
     }
     if let Some(name) = unknown.first() {
         bail!("unknown finding `{name}`");
     }
-    let page = Mutex::new(root.join("docs/systems/findings.md"));
+    let page = Mutex::new(Path::new(env!("CARGO_MANIFEST_DIR")).join("../docs/systems/findings.md"));
     let measure = |name: &str, finding: &Value| -> Result<()> {
         let Measurement { lines, problem } = match &arguments.explore {
             Some(budget) => explore(&binary, finding, budget, arguments.seed)?,
@@ -109,12 +103,25 @@ pub(crate) fn run(arguments: &Arguments) -> Result<()> {
     Ok(())
 }
 
+/// Every finding, with the name of its folder.
+pub(crate) fn all() -> Result<Vec<(String, Value)>> {
+    let mut findings = Vec::new();
+    for folder in folders(&Path::new(env!("CARGO_MANIFEST_DIR")).join("../systems/programs"))? {
+        let path = folder.join("findings.json");
+        let Ok(json) = fs::read_to_string(&path) else { continue };
+        let own: Vec<Value> = serde_json::from_str(&json).with_context(|| path.display().to_string())?;
+        let name = folder.file_name().unwrap_or_default().display().to_string();
+        findings.extend(own.into_iter().map(|finding| (name.clone(), finding)));
+    }
+    Ok(findings)
+}
+
 fn field<'a>(finding: &'a Value, name: &str) -> Result<&'a str> {
     finding[name].as_str().with_context(|| format!("{finding} has no `{name}`"))
 }
 
 /// The names under which checkers report a finding.
-fn expected_anomalies(finding: &Value) -> Vec<&str> {
+pub(crate) fn expected_anomalies(finding: &Value) -> Vec<&str> {
     elements(&finding["anomalies"]).filter_map(Value::as_str).collect()
 }
 
@@ -218,25 +225,26 @@ fn sample<R>(
     Ok((runs, is_frequent))
 }
 
-/// Runs `rashomon explore` on the system of a finding, without the plan that was written for it. The
-/// finding's `isolation` is the level that users of the system expect.
-fn explore(binary: &Path, finding: &Value, budget: &str, seed: u64) -> Result<Measurement> {
+/// The arguments of `rashomon explore` for the system of a finding, without the plan that was written for it.
+/// The finding's `isolation` is the level that users of the system expect.
+pub(crate) fn words_of_search(finding: &Value) -> Result<Vec<String>> {
     let system = field(finding, "test")?.split(' ').next().unwrap_or_default();
-    let mut words = vec![
-        system.to_owned(),
-        "--no-known".to_owned(),
-        format!("--budget={budget}"),
-        format!("--seed={seed}"),
-    ];
+    let mut words = vec![system.to_owned(), "--no-known".to_owned()];
     words.extend(finding["isolation"].as_str().map(|level| format!("--isolation={level}")));
+    Ok(words)
+}
+
+fn explore(binary: &Path, finding: &Value, budget: &str, seed: u64) -> Result<Measurement> {
+    let mut words = words_of_search(finding)?;
+    words.extend([format!("--budget={budget}"), format!("--seed={seed}")]);
     let run = runs::command(binary, "explore", &words, Path::new("runs"))?;
     eprint!("{}", run.log);
     search_result(run.exit, &run.verdict, &expected_anomalies(finding), run.wall, budget)
 }
 
-/// Returns the first expected anomaly in the stored verdicts of these cases.
-fn first_expected<'a>(cases: &[&Value], expected: &[&'a str]) -> Result<Option<&'a str>> {
-    for case in cases.iter().filter(|case| case["valid"] == "invalid") {
+/// Returns the first expected anomaly in the stored verdicts of a suite.
+pub(crate) fn first_expected<'a>(suite: &Value, expected: &[&'a str]) -> Result<Option<&'a str>> {
+    for case in elements(&suite["cases"]).filter(|case| case["valid"] == "invalid") {
         let path = Path::new(field(case, "run")?).join("verdict.json");
         let context = || format!("reading {}", path.display());
         let json = fs::read(&path).with_context(context)?;
@@ -261,7 +269,7 @@ fn search_result(
     let cases: Vec<&Value> = elements(&suite["cases"]).collect();
     let valid = cases.iter().filter(|case| case["valid"] == "valid").count();
     let seconds = wall.as_secs();
-    let (text, problem) = match (exit, first_expected(&cases, expected)?) {
+    let (text, problem) = match (exit, first_expected(suite, expected)?) {
         (1, Some(anomaly)) => (format!("`{anomaly}` after {seconds} s"), None),
         (1, None) if cases.iter().any(|case| case["valid"] == "invalid") => {
             (format!("**missed**: another failure ended the search after {seconds} s"), None)

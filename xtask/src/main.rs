@@ -9,9 +9,9 @@ mod findings;
 mod follow;
 mod kills;
 mod memory;
-mod nemeses;
 mod network;
 mod runs;
+mod search;
 mod speed;
 mod usage;
 
@@ -34,8 +34,8 @@ enum Command {
     Findings(findings::Arguments),
     /// Run the experiments of `docs/experiments`, and check their results against the expected ones.
     Experiments(experiments::Arguments),
-    /// Count the seeded bugs that the search and random faults find in simulated black boxes.
-    Nemeses(nemeses::Arguments),
+    /// Measure how many bugs the search finds and how soon, beside random faults and another binary.
+    Search(search::Arguments),
     /// Measure CPU time, memory and their growth for systems, checkers, formats, clients, commands and the
     /// Rust API.
     Speed(speed::Arguments),
@@ -69,7 +69,7 @@ fn main() -> Result<()> {
     match Arguments::parse().command {
         Command::Findings(arguments) => findings::run(&arguments),
         Command::Experiments(arguments) => experiments::run(&arguments),
-        Command::Nemeses(arguments) => nemeses::run(&arguments),
+        Command::Search(arguments) => search::run(&arguments),
         Command::Speed(arguments) => speed::run(&arguments),
         Command::Input(arguments) => speed::input::write(&arguments),
         Command::Api(call) => speed::api::call(&call),

@@ -12,7 +12,7 @@ use rashomon_results::{Case, CommandLine, Note, NoteKind, RunInfo, Status, Suite
 use rashomon_run::progress::{NoObserver, Observer};
 use rashomon_run::{FinishedRun, RunError, Settings, TimeBudget};
 use rashomon_search::side_by_side;
-use rashomon_search::sweep::{Seeds, Series, Stop};
+use rashomon_search::sweep::{Campaign, Seeds, Stop};
 
 use crate::exit::{CommandError, Exit, fail};
 use crate::kubernetes::REPEAT_WITH;
@@ -198,9 +198,9 @@ impl Driver {
     }
 
     /// A series with the budget and the jobs of this command. No run begins after Ctrl-C.
-    pub(crate) fn series(&self, systems: Vec<Seeds>, stop: Stop) -> Series<'_> {
+    pub(crate) fn campaign(&self, systems: Vec<Seeds>, stop: Stop) -> Campaign<'_> {
         let budget = self.shared.budget.clone();
-        Series { systems, budget, jobs: self.jobs, stop, interrupted: &self.interrupted }
+        Campaign { systems, budget, jobs: self.jobs, stop, interrupted: &self.interrupted }
     }
 
     /// Says if the budget had no time for all the runs that the user has `asked` for, and if the command has

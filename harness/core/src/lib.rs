@@ -116,8 +116,8 @@ pub use parse_error::ParseError;
 pub use percentile::{median, percentile};
 pub use plain::{plain, plain_debug, variant_name};
 pub use point::{
-    ArmedPoints, Breakpoint, CallEvent, CrashPoint, MessagePoint, MessageRole, MessageTrap, NodePhase,
-    Passage, Point, SilentConnection,
+    ArmedPoints, Breakpoint, CallEvent, CrashPoint, MessageName, MessagePoint, MessageRole, MessageTrap,
+    NodePhase, Passage, Point, SilentConnection,
 };
 pub use probe::{AnyProbe, Probe, ProbeKind, ProbeRecord};
 pub use protocol::{Context, Effect, Node, Protocol, Ticket};

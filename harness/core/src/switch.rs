@@ -19,7 +19,7 @@ use rustc_hash::FxHashMap;
 use serde::{Deserialize, Serialize};
 
 use crate::fault::is_default;
-use crate::{FaultId, Link, Seed, SmallMap, Time};
+use crate::{FaultId, Link, MessageName, Seed, SmallMap, SmallSet, Time};
 
 /// The faults to apply to the messages of a link. The default changes nothing.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -50,6 +50,9 @@ pub struct LinkRule {
     /// Maximum queueing delay under a bandwidth limit. Messages that would wait longer are dropped.
     #[serde(with = "humantime_serde", skip_serializing_if = "Duration::is_zero")]
     pub queue: Duration,
+    /// If set, the rule applies only to the messages with this name.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub message: Option<MessageName>,
 }
 
 /// The default for `LinkRule::hold`.
@@ -165,6 +168,8 @@ pub struct LinkCounts {
 pub struct Switch {
     seed: Seed,
     rules: SmallMap<FaultId, FxHashMap<Link, LinkRule>>,
+    /// The rules that apply only to messages with one name.
+    selective: SmallSet<FaultId>,
     /// How many messages each rule changed.
     affected: SmallMap<FaultId, u64>,
     /// When the queue of each bandwidth-limited link becomes empty.
@@ -178,6 +183,7 @@ impl Switch {
         Switch {
             seed,
             rules: SmallMap::new(),
+            selective: SmallSet::new(),
             affected: SmallMap::new(),
             idle_at: SmallMap::new(),
             counts: FxHashMap::default(),
@@ -187,12 +193,14 @@ impl Switch {
     /// Activates a rule on some links, in addition to the active rules.
     pub fn install(&mut self, id: FaultId, links: &[Link], rule: LinkRule) {
         self.rules.insert(id, links.iter().map(|link| (*link, rule)).collect());
+        self.selective.extend(rule.message.map(|_| id));
         self.affected.entry(id).or_default();
     }
 
     /// Removes a rule and returns how many messages it changed. Removing it again is harmless.
     pub fn remove(&mut self, id: FaultId) -> u64 {
         self.rules.remove(&id);
+        self.selective.remove(&id);
         self.idle_at.retain(|(limited_by, _), _| *limited_by != id);
         self.affected.get(&id).copied().unwrap_or(0)
     }
@@ -200,6 +208,11 @@ impl Switch {
     /// Whether no rule is active.
     pub fn is_clear(&self) -> bool {
         self.rules.is_empty()
+    }
+
+    /// Whether the fate of a message may depend on its name, which is costly to find out.
+    pub fn needs_names(&self) -> bool {
+        !self.selective.is_empty()
     }
 
     /// The messages so far, for each link.
@@ -226,6 +239,11 @@ impl Switch {
 
     /// Decides the fate of a message of `bytes` bytes that enters `link` at `now`.
     pub fn route(&mut self, now: Time, link: Link, bytes: usize) -> Fate {
+        self.route_named(now, link, bytes, None)
+    }
+
+    /// Like [`Switch::route`], for a message whose name may be known.
+    pub fn route_named(&mut self, now: Time, link: Link, bytes: usize, name: Option<&str>) -> Fate {
         let counts = self.counts.entry(link).or_default();
         let sequence = counts.sent;
         counts.sent += 1;
@@ -239,6 +257,9 @@ impl Switch {
         let mut limits = Vec::new();
         for (id, rules) in &self.rules {
             let Some(rule) = rules.get(&link) else { continue };
+            if rule.message.is_some_and(|only| Some(only.as_str()) != name) {
+                continue;
+            }
             if rule.cut {
                 applied.cut = true;
                 *self.affected.entry(*id).or_default() += 1;
@@ -452,6 +473,17 @@ mod tests {
             fates.map(|fate| AppliedFaults { delayed: false, ..fate.applied }).collect()
         };
         assert_eq!(applied(slow), applied(rule));
+    }
+
+    #[test]
+    fn a_rule_that_names_a_message_leaves_the_others_alone() {
+        let mut switch = Switch::new(Seed(9));
+        let rule = LinkRule { loss: 100, message: "vote".parse().ok(), ..LinkRule::default() };
+        switch.install(FaultId(0), &[LINK], rule);
+        assert!(switch.needs_names());
+        let copies = |name| switch.route_named(Time::ZERO, LINK, 1, name).deliveries.len();
+        assert_eq!([Some("vote"), Some("voted"), None].map(copies), [0, 1, 1]);
+        assert_eq!((switch.remove(FaultId(0)), switch.needs_names()), (1, false));
     }
 
     #[test]

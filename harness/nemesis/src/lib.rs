@@ -7,6 +7,7 @@
 //! The modules in this folder use these terms:
 //!
 //! - A *trial* is one named step of a test: faults, their healing, and a recovery check.
+//! - An *episode* is a trial with dozens of faults, between which the system gets no time to recover.
 //! - A *search* is the series of runs that `rashomon explore` makes.
 //! - A *point* is a class of file operations (a *crash point*) or of messages (a *message point*). A
 //!   *breakpoint* holds the next such operation or message, so that a fault can happen exactly there.
@@ -14,11 +15,12 @@
 //!   a custom fault from the system file.
 //! - A *probe* is a trace event that a node emits, for example when it becomes the leader.
 
-mod agenda;
+mod checklist;
 mod bag;
 mod choices;
 mod adaptive;
 mod crashes;
+mod episodes;
 mod executor;
 mod minority;
 mod names;
@@ -54,7 +56,7 @@ use recorded::RecordedFaults;
 use script::ScriptedFaults;
 pub use selection::{can_select, select_trials};
 use strategy::Strategy;
-pub use strategy::{Observation, Seen, TrialReport, TrialState};
+pub use strategy::{Demand, Observation, Seen, TrialReport, TrialState};
 
 /// The longest time by which a run is extended while a scripted or recorded fault waits for its point.
 const POINT_WAIT: Duration = Duration::from_secs(10);
@@ -303,9 +305,9 @@ impl FaultScheduler {
         self.strategy.resume(self.elapsed(now), unused)
     }
 
-    /// Whether a trial waits for more writes than the plan's rate is likely to bring.
-    pub fn needs_many_writes(&self) -> bool {
-        self.strategy.needs_many_writes()
+    /// What the current trial needs from the clients.
+    pub fn demand(&self) -> Demand {
+        self.strategy.demand()
     }
 
     /// Whether a fault may wait for a sync.

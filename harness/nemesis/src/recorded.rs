@@ -112,7 +112,7 @@ impl RecordedFaults {
         self.deviations.extend(deviation.map(|text| format!("the recorded {kind} at {at} {text}")));
         if let Some(point) = recorded.point.clone() {
             let nodes = self.disruption(id).nodes().to_vec();
-            self.wait = Some((self.next_due().unwrap_or(now), Breakpoint { nodes, points: vec![point] }));
+            self.wait = Some((self.next_due().unwrap_or(now), Breakpoint::new(nodes, vec![point])));
         }
         true
     }

@@ -3,9 +3,10 @@
 use std::time::Duration;
 
 use rand::RngExt;
-use rashomon_core::{Fault, FaultKind, Rng, Time};
+use rashomon_core::{Fault, FaultKind, MessageName, Point, Rng, Time};
 
 use super::crashes::Moment;
+use super::episodes::Cut;
 
 /// A part of a trial. When a trial ends, all its faults are healed.
 #[derive(Clone, Debug)]
@@ -14,6 +15,10 @@ pub(super) enum Step {
     Inject(Fault),
     /// Injects a fault that lasts as long as the trial.
     Background(Fault),
+    /// Like `Background`, for only the messages with this name.
+    Select(MessageName, Fault),
+    /// Injects a fault in place of the one that is not in the background.
+    Cut(Cut),
     /// Heals the oldest fault that is not in the background.
     Heal,
     HealAll,
@@ -22,6 +27,15 @@ pub(super) enum Step {
     Sleep(Duration),
     /// Sleeps for this percentage of the system's usual time to react.
     Linger(u32),
+    /// Sleeps for this percentage of the time that a failover takes.
+    Units(u32),
+    /// Waits for a node's turn with a message of one of these points.
+    Turn(Vec<Point>),
+    /// Waits until each side of a partition has acknowledged enough writes, if it acknowledges any.
+    Meet,
+    /// Lets the clients delete all keys, and waits for that. They write nothing until `Refill`.
+    Empty,
+    Refill,
     /// Sleeps for this percentage of the observed time of a start.
     PartOfStart(u32),
     /// Waits until `count` writes were acknowledged, but at most for `limit`.
@@ -63,7 +77,11 @@ pub(super) enum Step {
 impl Step {
     /// The kind of fault that the step injects.
     pub(super) fn kind(&self) -> Option<FaultKind> {
-        if let Step::Inject(fault) | Step::Background(fault) = self { Some(fault.kind()) } else { None }
+        match self {
+            Step::Inject(fault) | Step::Background(fault) | Step::Select(_, fault) => Some(fault.kind()),
+            Step::Cut(cut) => Some(cut.kind()),
+            _ => None,
+        }
     }
 }
 

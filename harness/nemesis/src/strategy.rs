@@ -36,6 +36,8 @@ pub enum Observation<'a> {
     Acknowledged(NodeId, Write<'a>),
     /// The system has served a request that was invoked at this time.
     Progress(Time),
+    /// Whether the clients have deleted all keys. Only a run whose clients can do that observes it.
+    StoreIsEmpty(bool),
     /// The system has passed a recovery check.
     Recovered,
     /// The merged observations of all runs of the search so far, including this run.
@@ -62,6 +64,19 @@ pub enum TrialState {
     AtRecoveryCheck,
     /// The trials are over, so the run can end before its time limit.
     Done,
+}
+
+/// What the current trial needs from the clients.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Demand {
+    /// Nothing in particular.
+    Usual,
+    /// More writes than the plan's rate is likely to bring.
+    ManyWrites,
+    /// No more than the plan's rate. A flood of requests would slow the failovers down.
+    EvenLoad,
+    /// Deletes of all keys, and no other changes.
+    EmptyStore,
 }
 
 /// The results of the trials so far.
@@ -150,8 +165,8 @@ pub(super) trait Strategy: Debug {
         false
     }
 
-    fn needs_many_writes(&self) -> bool {
-        false
+    fn demand(&self) -> Demand {
+        Demand::Usual
     }
 
     fn triggers_on_syncs(&self) -> bool {

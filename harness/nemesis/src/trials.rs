@@ -8,6 +8,7 @@ use rand::seq::SliceRandom;
 use rashomon_core::{FaultKind, Rng, Roles, Seed};
 use rashomon_plan::{MaxDown, Random, round_name};
 
+use super::episodes::Episode;
 use super::patterns::{LONG_OUTAGE, QUIET_TIME};
 use super::states::RareState;
 
@@ -24,7 +25,7 @@ const OF_EACH_SERVICE: [FaultKind; 7] = [
     FaultKind::KillChild,
 ];
 /// The number of early trials with crashes during actions. Each action has at least one.
-const ACTION_CRASHES: usize = 4;
+pub(super) const ACTION_CRASHES: usize = 4;
 
 /// What one trial does. A string names the role that the trial targets. Without a role, the trial targets the
 /// system as a whole.
@@ -54,8 +55,11 @@ pub(super) enum Trial {
     },
     /// An action, and then a restart of all nodes.
     RestartAfter(FaultKind),
-    /// Many outages in a row.
-    Storm,
+    /// Many runs of an action while threads are held.
+    HeldDuring(FaultKind),
+    /// A restart after all keys were deleted, and after an action if there is one.
+    WhenEmpty(Option<FaultKind>),
+    Episode(Episode),
     /// A crash at a file operation, and more while the node recovers.
     CrashPoints,
     /// A minute without faults. It finds damage that shows late, such as a lease that a dead thread no longer
@@ -71,12 +75,14 @@ impl Trial {
                 Some(*kind)
             }
             Trial::Link(..) | Trial::Within(_) => Some(FaultKind::Partition),
+            Trial::HeldDuring(_) => Some(FaultKind::Preempt),
             Trial::Mixed
             | Trial::ResetInRecovery
             | Trial::CrashDuring(_)
             | Trial::FailoverDuring { .. }
             | Trial::RestartAfter(_)
-            | Trial::Storm
+            | Trial::WhenEmpty(_)
+            | Trial::Episode(_)
             | Trial::CrashPoints
             | Trial::Quiet => None,
         }
@@ -133,7 +139,10 @@ impl fmt::Display for Trial {
             Trial::CrashDuring(state) => write!(f, "crash during {state}"),
             Trial::FailoverDuring { fault, action } => write!(f, "{fault} leader during {action}"),
             Trial::RestartAfter(action) => write!(f, "restart after {action}"),
-            Trial::Storm => f.write_str("storm"),
+            Trial::HeldDuring(action) => write!(f, "preempt during {action}"),
+            Trial::WhenEmpty(None) => f.write_str("restart when empty"),
+            Trial::WhenEmpty(Some(action)) => write!(f, "{action} when empty"),
+            Trial::Episode(episode) => write!(f, "{episode}"),
             Trial::CrashPoints => f.write_str("crash points"),
             Trial::Quiet => f.write_str("quiet minute"),
             Trial::Mixed => f.write_str("mixed"),

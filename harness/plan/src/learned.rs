@@ -181,26 +181,35 @@ impl Learned {
         })
     }
 
-    /// The usual timeout for a reaction to `kind`. It is zero if the system is known not to fail over.
-    pub fn usual_wait(&self, kind: FaultKind, recovery: Duration, pace: Duration) -> Duration {
+    /// The usual timeout for a reaction to `kind`, up to `limit`. It is zero if the system is known not to
+    /// fail over.
+    pub fn usual_wait(
+        &self,
+        kind: FaultKind,
+        recovery: Duration,
+        limit: Duration,
+        pace: Duration,
+    ) -> Duration {
         let is_missed = self.missed().any(|(other, _)| other == kind);
-        match self.reaction_time() {
+        let wait = match self.reaction_time() {
             Some(time) => time.max(pace).saturating_mul(2).min(recovery),
-            None if is_missed && self.longer_wait(kind, recovery).is_none() => Duration::ZERO,
+            None if is_missed && self.longer_wait(kind, recovery, limit).is_none() => Duration::ZERO,
             None => recovery / 6,
-        }
+        };
+        wait.min(limit)
     }
 
-    /// The next timeout to try for `kind`. `None` if its reaction is known, or the longest timeout has
-    /// expired.
-    pub fn longer_wait(&self, kind: FaultKind, recovery: Duration) -> Option<Duration> {
+    /// The next timeout to try for `kind`. `None` if its reaction is known, if the longest timeout has
+    /// expired, or if `limit` does not allow twice the last one.
+    pub fn longer_wait(&self, kind: FaultKind, recovery: Duration, limit: Duration) -> Option<Duration> {
         // Detecting a silent node takes longer than detecting a crash, but assume at most 8 times as long.
         let most = self
             .reaction_time()
             .map_or(recovery, |time| time.saturating_mul(8).clamp(recovery / 3, recovery));
         let longest = self.missed().map(|(_, time)| time).max().unwrap_or_default();
         let has_reacted = matches!(self.reactions.get(&kind), Some(Reaction::After(_)));
-        (!has_reacted && longest < most).then(|| (longest.saturating_mul(5) / 2).clamp(recovery / 6, most))
+        let next = (longest.saturating_mul(5) / 2).clamp(recovery / 6, most).min(limit);
+        (!has_reacted && longest < most && longest <= limit / 2).then_some(next)
     }
 }
 
@@ -211,18 +220,21 @@ mod tests {
     #[test]
     fn a_search_waits_only_once_for_a_failover_that_never_comes() {
         let [recovery, pace] = [30, 1].map(Duration::from_secs);
-        let mut search = Learned::default();
-        let mut waits = Vec::new();
-        while let Some(wait) = search.longer_wait(FaultKind::Kill, recovery) {
-            let mut run = Learned::default();
-            run.record(FaultKind::Kill, Reaction::NotWithin(wait));
-            search.add(&run);
-            waits.push(wait.as_millis());
-        }
+        let search_with = |limit| {
+            let (mut search, mut waits) = (Learned::default(), Vec::new());
+            while let Some(wait) = search.longer_wait(FaultKind::Kill, recovery, limit) {
+                search.record(FaultKind::Kill, Reaction::NotWithin(wait));
+                waits.push(wait.as_millis());
+            }
+            assert_eq!(search.usual_wait(FaultKind::Kill, recovery, limit, pace).as_secs(), 0);
+            (search, waits)
+        };
+        assert_eq!(search_with(Duration::from_secs(6)).1, [5000]);
+        assert_eq!(search_with(Duration::from_secs(12)).1, [5000, 12_000]);
+        let (mut search, waits) = search_with(Duration::MAX);
         assert_eq!(waits, [5000, 12_500, 30_000]);
-        assert_eq!(search.usual_wait(FaultKind::Kill, recovery, pace).as_secs(), 0);
-        assert_eq!(search.usual_wait(FaultKind::Pause, recovery, pace).as_secs(), 5);
+        assert_eq!(search.usual_wait(FaultKind::Pause, recovery, Duration::MAX, pace).as_secs(), 5);
         search.record(FaultKind::Pause, Reaction::After(Duration::from_secs(3)));
-        assert_eq!(search.usual_wait(FaultKind::Kill, recovery, pace).as_secs(), 6);
+        assert_eq!(search.usual_wait(FaultKind::Kill, recovery, Duration::MAX, pace).as_secs(), 6);
     }
 }

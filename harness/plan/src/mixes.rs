@@ -210,6 +210,12 @@ impl Plan {
             && self.mixes.recorded.as_ref().is_none_or(|recorded| !recorded.is_empty())
     }
 
+    /// Whether a trial may let the clients delete all keys.
+    pub fn can_empty_store(&self) -> bool {
+        let deletes = self.mix.get(MixOption::Deletes).map_or(self.system.deletes, |share| share > 0);
+        deletes && self.changes_mix() && has_option(&self.system, &self.workload, MixOption::Deletes.name())
+    }
+
     /// The options that the user has not set, with the ranges in which this plan may vary them.
     pub fn varied_options(&self) -> Vec<WorkloadOption> {
         let mut options = self.workload_options();

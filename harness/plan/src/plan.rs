@@ -188,6 +188,16 @@ impl Plan {
         }
     }
 
+    /// Lowers the load of a program for a busy machine, unless the user has set its rate: the rate is divided
+    /// by `divisor`, and no mix ignores it.
+    pub fn lower_load(&mut self, divisor: u32) {
+        const LOWEST_RATE: u32 = 20;
+        if divisor > 1 && self.mixes.unpaced && self.rate > 0 {
+            self.values.rate = (self.rate / divisor).max(LOWEST_RATE.min(self.rate));
+            self.values.mixes.unpaced = false;
+        }
+    }
+
     pub(crate) fn cluster(&self) -> Cluster<'_> {
         Cluster { system: &self.system, nodes: self.nodes, world: &self.world }
     }

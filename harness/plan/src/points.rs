@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use rashomon_core::{Fault, FaultId, FaultKind, MessageRole, NodePhase, Point, Target};
+use rashomon_core::{Fault, FaultId, FaultKind, MessageName, MessageRole, NodePhase, Point, Target};
 
 use crate::file::Mistake;
 use crate::support::Cluster;
@@ -60,10 +60,15 @@ impl Nemesis {
         }
     }
 
-    /// Whether any fault may wait for a message.
+    /// Whether any fault may wait for a message, or affect only one kind of message.
     pub fn has_message_points(&self) -> bool {
         match self {
-            Nemesis::Random(random) => !random.round_kinds().is_empty(),
+            Nemesis::Random(random) => {
+                !random.round_kinds().is_empty() || random.adaptive().is_some_and(|options| options.search)
+            }
+            Nemesis::Recorded(faults) if faults.iter().any(|fault| fault.disruption.message().is_some()) => {
+                true
+            }
             _ => self.named_points().iter().any(|named| named.point.message().is_some()),
         }
     }
@@ -162,10 +167,13 @@ pub(super) fn fits(point: &Point, kind: FaultKind, cluster: Cluster<'_>) -> Resu
         Point::File(point) if point.after.len() > 2 => Some("`after` takes at most two operations"),
         Point::File(_) if is_first_start(Some(point)) => first_start_obstacle(system, nodes),
         Point::File(_) => None,
+        Point::Message(_) if kind.changes_messages() && MessageName::of(point).is_none() => {
+            Some("this fault selects messages only by `request`, with a name of up to 64 bytes")
+        }
         Point::Message(message) if message.role == MessageRole::AfterReply && !point.takes(kind) => {
             Some("only `reset` can wait for `after-reply-to`")
         }
-        Point::Message(_) if !point.takes(kind) => {
+        Point::Message(_) if !point.takes(kind) && !kind.changes_messages() => {
             Some("only `reset`, `stall`, `blackhole`, `pause`, `kill` and `power-off` can wait for a message")
         }
         Point::Message(_) if kind == FaultKind::Pause && !system.has_whole_messages() => {

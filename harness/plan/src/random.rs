@@ -82,7 +82,7 @@ pub struct AdaptiveOptions {
     /// The run ends when each service has had its trials, but not before this time. By default it ends at the
     /// time limit.
     pub at_least: Option<Duration>,
-    /// Whether the run is part of a search. It then also has long outages, rare states and storms.
+    /// Whether the run is part of a search. It then also has long outages, rare states and episodes.
     pub search: bool,
     /// Whether the run also searches the crash points of a program, with `kill` and `power-off`.
     pub crash_points: bool,

@@ -27,6 +27,11 @@ pub(crate) const SHUTDOWN: Duration = Duration::from_secs(1);
 pub(crate) const CHECKING: f64 = 0.03;
 /// The budget is divided by this number to limit all crashes in the first start.
 const FIRST_STARTS: u32 = 5;
+/// The budget of a search is divided by this number to limit each wait for a failover or a point.
+const WAITS: u32 = 10;
+/// A search with a budget below this is cut into [`SHORT_RUNS`] runs. With more time, runs end by themselves.
+const SHORT_SEARCH: Duration = Duration::from_mins(3);
+const SHORT_RUNS: u32 = 3;
 
 /// A deadline on the clock of a host. The default has none, and never reads the clock.
 #[derive(Clone, Debug, Default)]
@@ -59,6 +64,16 @@ impl TimeBudget {
     /// The part of the budget that crashes in the first start may take. Unlimited without a deadline.
     pub(crate) fn share_of_first_starts(&self) -> Duration {
         if self.start.is_some() { self.length / FIRST_STARTS } else { Duration::MAX }
+    }
+
+    /// The longest wait of a search for a failover or a point. Unlimited without a deadline.
+    pub(crate) fn longest_wait(&self) -> Duration {
+        if self.start.is_some() { self.length / WAITS } else { Duration::MAX }
+    }
+
+    /// The time for the trials of each run of a search, if it would otherwise have only one run.
+    pub(crate) fn share_of_run(&self) -> Option<Duration> {
+        (self.start.is_some() && self.length < SHORT_SEARCH).then(|| self.length / SHORT_RUNS)
     }
 
     /// The time since the deadline in whole seconds, rounded up. `None` until the deadline has passed.

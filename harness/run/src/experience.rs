@@ -4,11 +4,14 @@ use std::path::PathBuf;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
-use rashomon_core::{FaultKind, SmallMap, SmallSet};
+use rashomon_core::{FaultKind, SmallMap, SmallSet, Time};
 use rashomon_plan::{Learned, Plan};
 use rashomon_results::RunFolder;
 
 use crate::{FinishedRun, TimeBudget};
+
+/// A run has found the machine too busy if it has stalled for more than its time divided by this number.
+const BUSY: u32 = 20;
 
 /// What the runs of a search have learned about the system and about their own duration. Clones share their
 /// state.
@@ -25,6 +28,8 @@ struct State {
     overhead: Duration,
     /// The time that all runs have spent on crashes in the first start.
     time_in_first_starts: Duration,
+    /// How many runs have found the machine too busy. Each halves the load of later runs.
+    busy_runs: u32,
     /// The kinds of fault that any run has injected.
     injected: SmallSet<FaultKind>,
     /// A file or socket outside the folders of the runs that a node has had open.
@@ -74,6 +79,7 @@ impl Experience {
             learned.forget_first_start();
         }
         plan.learn(&learned);
+        plan.lower_load(2_u32.saturating_pow(state.busy_runs));
         state.running.insert(plan.seed.0, Running::default());
         if state.running.len() > 1 {
             state.running.values_mut().for_each(|run| run.has_overlapped = true);
@@ -163,6 +169,8 @@ impl SearchRun {
         let estimate = state.running.remove(&self.seed).unwrap_or_default().overhead;
         let Some(run) = run else { return };
         state.learned.add(&run.facts.record.learned);
+        state.busy_runs +=
+            u32::from(run.facts.record.stalls.total() * BUSY > run.verdict.totals.tested.since(Time::ZERO));
         // A run without trials has made no estimate.
         state.overhead = estimate.max(run.overhead());
     }

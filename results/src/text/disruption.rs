@@ -35,7 +35,8 @@ pub fn resolved(disruption: &Disruption, nodes: &SmallSet<NodeId>) -> String {
                 changes.push(format!("at most {} bytes per second", describe::count(rule.bandwidth.into())));
             }
             if !changes.is_empty() {
-                parts.push(format!("{} on {}", changes.join(", "), describe_links(links, nodes)));
+                let only = rule.message.map_or_default(|name| format!(" for `{name}`"));
+                parts.push(format!("{}{only} on {}", changes.join(", "), describe_links(links, nodes)));
             }
             parts.join("; ")
         }

@@ -9,7 +9,7 @@ use rashomon_core::{FabricKind, Shown};
 use rashomon_plan::{Environment, Mode, Plan, PlanError};
 use rashomon_results::{Case, CommandLine, Note, NoteKind, RunFolder, Status, StoreError, Suite, counted};
 use rashomon_run::{FinishedRun, RunError, TimeBudget};
-use rashomon_search::sweep::{Stop, Sweep, Turn, seed_name};
+use rashomon_search::sweep::{FailedStart, Stop, Sweep, Turn, seed_name};
 
 use crate::driver::Driver;
 use crate::exit::{CommandError, Exit, fail};
@@ -195,7 +195,7 @@ impl Test<'_> {
         selection.members[member].command(&selection.flags, plan).with_switch("--full-length", is_full)
     }
 
-    /// The member that a run belongs to. The series takes each member for a system.
+    /// The member that a run belongs to. The campaign takes each member for a system.
     fn member(&self, turn: Turn) -> &Member {
         &self.selection.members[turn.system]
     }
@@ -266,7 +266,7 @@ impl Test<'_> {
         };
         let stop = if arguments.until_failure { Stop::AtViolation } else { Stop::Never };
         let sweeps =
-            driver.series(selection.seeds(), stop).run(begin, execute, |turn, sweep, (outcome, plan)| {
+            driver.campaign(selection.seeds(), stop).run(begin, execute, |turn, sweep, (outcome, plan)| {
                 let name = case_name(turn);
                 match &outcome {
                     Ok(outcome) if arguments.output.prints_each_run() => print(outcome),
@@ -307,21 +307,19 @@ impl Test<'_> {
                 results.overhead = outcome.overhead();
                 results.highlights.add(outcome);
             }
-            // An error in the system file affects every seed, but not the other systems.
-            Err(error)
-                if error.is_usage()
-                    && (sweep.cases.is_empty() || error.is_lasting() || self.selection.is_several()) =>
-            {
-                sweep.is_over |= sweep.cases.is_empty() || error.is_lasting();
-                // The error must not hide a violation of an earlier seed or workload.
-                if self.selection.is_several() || results.highlights.example.is_some() {
-                    let command = self.command(turn.system, plan);
-                    sweep.cases.push(self.driver.not_started(name, plan, &command, error.to_string()));
-                } else {
+            Err(error) => match (sweep.observe_failed_start(&error), self.selection.is_several()) {
+                (FailedStart::Harness, _) | (FailedStart::Chance, false) => {
+                    sweep.errors.push(format!("{name}: {error}"));
+                }
+                (FailedStart::Description, false) if results.highlights.example.is_none() => {
                     results.usage = Some(error);
                 }
-            }
-            Err(error) => sweep.errors.push(format!("{name}: {error}")),
+                // The error must not hide the other systems, or a violation of an earlier seed or workload.
+                (FailedStart::Description | FailedStart::Chance, _) => {
+                    let command = self.command(turn.system, plan);
+                    sweep.cases.push(self.driver.not_started(name, plan, &command, error.to_string()));
+                }
+            },
         }
     }
 

@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 
 use super::{Fault, FaultKind, Reconfiguration, Target};
 use crate::switch::LinkRule;
-use crate::{Link, NodeId, Skew};
+use crate::{Link, MessageName, NodeId, Skew};
 
 /// A fault resolved to concrete nodes and links. Schedules store disruptions, and worlds apply them.
 ///
@@ -155,6 +155,20 @@ impl Disruption {
             Disruption::Links { links, rule, .. } if rule.cut => links,
             _ => &[],
         }
+    }
+
+    /// The name of the only messages that the disruption affects, if it has one.
+    pub fn message(&self) -> Option<MessageName> {
+        if let Disruption::Links { rule, .. } = self { rule.message } else { None }
+    }
+
+    /// The same disruption of links, for only the messages with this name.
+    #[must_use]
+    pub fn of_message(mut self, name: Option<MessageName>) -> Disruption {
+        if let Disruption::Links { rule, .. } = &mut self {
+            rule.message = name;
+        }
+        self
     }
 
     /// The same disruption of other nodes, with all lists in order.

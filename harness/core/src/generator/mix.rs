@@ -209,6 +209,16 @@ impl WorkloadOption {
 pub struct Mix([Option<u64>; MixOption::ALL.len()]);
 
 impl Mix {
+    /// The mix with which a trial deletes every key. Users cannot set it, since it writes nothing.
+    pub fn emptying() -> Mix {
+        Mix::default().with(MixOption::Deletes, 100)
+    }
+
+    /// Whether this mix [deletes every key](Mix::emptying).
+    pub fn is_emptying(&self) -> bool {
+        self.get(MixOption::Deletes) == Some(100)
+    }
+
     /// The defaults of a workload.
     pub fn defaults(options: &[WorkloadOption]) -> Mix {
         options.iter().fold(Mix::default(), |mix, one| mix.with(one.option, one.default))
@@ -278,6 +288,9 @@ impl TryFrom<Map<String, Value>> for Mix {
     type Error = String;
 
     fn try_from(values: Map<String, Value>) -> Result<Mix, String> {
+        if values == Map::from(Mix::emptying()) {
+            return Ok(Mix::emptying());
+        }
         values.iter().try_fold(Mix::default(), |mix, (name, value)| {
             let option = MixOption::ALL.into_iter().find(|option| option.name() == name);
             let option =

@@ -2,18 +2,23 @@
 //!
 //! The world holds a file operation or a message at a [`Breakpoint`], and an ordinary fault follows.
 
+mod armed;
 mod file;
 mod message;
+mod name;
 mod trap;
 
 use std::fmt;
+use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
 use crate::{FaultKind, Map, NodeId, Value};
+pub use armed::ArmedPoints;
 pub use file::{CrashPoint, NodePhase};
 pub use message::{CallEvent, MessagePoint, MessageRole, SilentConnection};
-pub use trap::{ArmedPoints, MessageTrap, Passage};
+pub use name::MessageName;
+pub use trap::{MessageTrap, Passage};
 
 /// A kind of file operation or message at which a fault can begin.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
@@ -108,9 +113,17 @@ pub struct Breakpoint {
     pub nodes: Vec<NodeId>,
     /// The points.
     pub points: Vec<Point>,
+    /// If set, only a *turn* reaches a point: a message of one of the nodes, which has sent none of that name
+    /// for this long. A turn often shows that a node has taken a new role, such as that of a candidate.
+    pub after_silence: Option<Duration>,
 }
 
 impl Breakpoint {
+    /// A breakpoint that any matching operation or message of these nodes reaches.
+    pub fn new(nodes: Vec<NodeId>, points: Vec<Point>) -> Breakpoint {
+        Breakpoint { nodes, points, after_silence: None }
+    }
+
     /// The point of this breakpoint that matches the operation or message `seen` of `node`, if there is one.
     pub fn matching(&self, node: NodeId, seen: &Point) -> Option<&Point> {
         let points = self.points.iter().filter(|point| self.nodes.contains(&node) && point.matches(seen));

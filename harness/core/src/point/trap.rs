@@ -5,48 +5,13 @@
 
 use std::collections::BTreeMap;
 
-use super::{Breakpoint, CallEvent, MessagePoint, MessageRole, Point};
+use super::{ArmedPoints, Breakpoint, CallEvent, MessagePoint, MessageRole, Point};
 use crate::{FaultId, FaultKind, Link, NodeId, Roles, SmallMap, Time, TraceEvent, is_transport};
 
 /// Maximum number of held messages. Further ones are dropped, as by a full socket buffer.
 const MAX_HELD: usize = 4096;
 /// Maximum number of different points that are counted.
 const MAX_SEEN: usize = 1000;
-
-/// The message points that breakpoints wait for, each with the nodes that it applies to.
-#[derive(Debug, Default)]
-pub struct ArmedPoints(Vec<(MessagePoint, Vec<NodeId>)>);
-
-impl ArmedPoints {
-    /// The message points among these breakpoints.
-    pub fn new(breakpoints: &[Breakpoint]) -> ArmedPoints {
-        let mut armed = Vec::new();
-        for Breakpoint { nodes, points } in breakpoints {
-            armed
-                .extend(points.iter().filter_map(Point::message).map(|point| (point.clone(), nodes.clone())));
-        }
-        ArmedPoints(armed)
-    }
-
-    /// Whether a point has exactly this name.
-    pub fn has_name(&self, name: &str) -> bool {
-        self.0.iter().any(|(point, _)| point.name == name)
-    }
-
-    /// Counts a message against each point that it matches. If a point has no more messages to
-    /// skip, removes all points and returns the node that has reached it: the caller, if both ends qualify.
-    pub fn count_down(&mut self, call: Link, seen: &MessagePoint) -> Option<NodeId> {
-        let mut matching = self.0.iter_mut().filter(|(point, _)| point.matches(seen));
-        let node = matching.find_map(|(point, nodes)| {
-            let node = [call.from, call.to].into_iter().find(|end| nodes.contains(end))?;
-            let is_due = point.skip == 0;
-            point.skip = point.skip.saturating_sub(1);
-            is_due.then_some(node)
-        })?;
-        self.0.clear();
-        Some(node)
-    }
-}
 
 /// What a [`MessageTrap`] does with a message.
 #[derive(Debug, PartialEq, Eq)]
@@ -66,6 +31,8 @@ pub enum Passage {
 pub struct MessageTrap<T> {
     roles: Roles,
     armed: ArmedPoints,
+    /// Whether messages are counted even while no breakpoint is set. Finding their kind takes time.
+    always_counts: bool,
     seen: BTreeMap<MessagePoint, u64>,
     hold: Option<Hold<T>>,
     /// The last incarnation of each node that was killed at a message. Its messages may still be on the way.
@@ -89,20 +56,31 @@ impl<T> MessageTrap<T> {
         MessageTrap {
             roles,
             armed: ArmedPoints::default(),
+            always_counts: false,
             seen: BTreeMap::new(),
             hold: None,
             killed: SmallMap::new(),
         }
     }
 
-    /// Whether every message passes.
+    /// Counts all messages from now on.
+    pub fn count_messages(&mut self) {
+        self.always_counts = true;
+    }
+
+    fn is_counting(&self) -> bool {
+        self.always_counts || !self.armed.is_empty()
+    }
+
+    /// Whether every message passes unseen.
     pub fn is_idle(&self) -> bool {
-        self.armed.0.is_empty() && self.hold.is_none() && self.killed.is_empty()
+        !self.is_counting() && self.hold.is_none() && self.killed.is_empty()
     }
 
     /// Decides on a message from this `incarnation` of its sender.
     pub fn route(
         &mut self,
+        now: Time,
         link: Link,
         incarnation: u32,
         kind: impl FnOnce() -> String,
@@ -118,7 +96,7 @@ impl<T> MessageTrap<T> {
             held.push((link, message()));
             return Passage::Held;
         }
-        let is_watched = !self.armed.0.is_empty() && !link.is_of_clients();
+        let is_watched = self.is_counting() && !link.is_of_clients();
         let Some(name) = is_watched.then(kind).filter(|kind| !is_transport(kind)) else {
             return Passage::Pass;
         };
@@ -128,7 +106,8 @@ impl<T> MessageTrap<T> {
         if self.seen.len() < MAX_SEEN {
             *self.seen.entry(point.clone()).or_default() += 1;
         }
-        let Some(node) = self.armed.count_down(link, &point) else { return Passage::Pass };
+        let turn = self.armed.reach_turn(now, link.from, &point);
+        let Some(node) = turn.or_else(|| self.armed.count_down(link, &point)) else { return Passage::Pass };
         let incarnation = (node == link.from).then_some(incarnation);
         let messages = Some(vec![(link, message())]);
         self.hold = Some(Hold { node, incarnation, kind: point.name.clone(), messages });
@@ -137,7 +116,7 @@ impl<T> MessageTrap<T> {
 
     /// Replaces the breakpoints. Returns the messages that no fault has claimed, which go on to the switch.
     pub fn set_breakpoints(&mut self, breakpoints: &[Breakpoint]) -> Vec<(Link, T)> {
-        self.armed = ArmedPoints::new(breakpoints);
+        self.armed.replace(breakpoints);
         self.hold.take().and_then(|hold| hold.messages).unwrap_or_default()
     }
 
@@ -158,7 +137,7 @@ impl<T> MessageTrap<T> {
         Some((TraceEvent::Intercepted { at, link, fault, kind, reply: false, event: CallEvent::Hit }, lost))
     }
 
-    /// The points that were seen while a breakpoint was set, and how often.
+    /// The points that were counted, and how often.
     pub fn points(&self) -> Vec<(Point, u64)> {
         self.seen.iter().map(|(point, count)| (Point::Message(point.clone()), *count)).collect()
     }
@@ -175,14 +154,20 @@ mod tests {
         incarnation: u32,
         kind: &'static str,
     ) -> Passage {
-        trap.route(Link { from: NodeId(from), to: NodeId(to) }, incarnation, || kind.to_owned(), || kind)
+        trap.route(
+            Time::ZERO,
+            Link { from: NodeId(from), to: NodeId(to) },
+            incarnation,
+            || kind.to_owned(),
+            || kind,
+        )
     }
 
     fn holding() -> MessageTrap<&'static str> {
         let roles = Roles::assign(&[RoleInfo::new("node", "")], &NodeId::first(3)).unwrap();
         let mut trap = MessageTrap::new(roles);
         let point = serde_json::from_str(r#"{"request": "commit", "skip": 1}"#).unwrap();
-        trap.set_breakpoints(&[Breakpoint { nodes: vec![NodeId(1)], points: vec![point] }]);
+        trap.set_breakpoints(&[Breakpoint::new(vec![NodeId(1)], vec![point])]);
         for (link, kind) in [([1, 2], "prepare"), ([2, 3], "commit"), ([1, 2], "commit")] {
             assert_eq!(send(&mut trap, link, 1, kind), Passage::Pass);
         }

@@ -31,6 +31,10 @@ pub trait Breakpoints {
     /// Makes the held message the target of the fault `id`, which must be injected next.
     fn claim_message(&mut self, id: FaultId, kind: FaultKind);
 
+    /// Counts the messages of all points from now on. Otherwise a world may count only while a breakpoint is
+    /// set.
+    fn count_messages(&mut self);
+
     /// The points that nodes have passed so far, and how often. A crash point is listed once per node.
     fn points(&mut self) -> Result<Vec<(Point, u64)>, WorldError>;
 }
@@ -130,6 +134,9 @@ pub trait Connections {
 pub trait Instrumentation {
     /// How many messages each link has delivered so far. Empty if messages bypass the harness.
     fn delivered(&mut self) -> Vec<(Link, u64)>;
+
+    /// How many messages were sent on each link so far, including those that were dropped.
+    fn sent(&mut self) -> Vec<(Link, u64)>;
 
     /// The resource usage of the nodes so far. In real time, sampling it takes a moment.
     fn usage(&mut self) -> Usage;

@@ -154,6 +154,17 @@ impl<'a> Segment<'a> {
         self.sequence.wrapping_add(self.data.len() as u32 + flag)
     }
 
+    /// Two segments with the data before and from this position. `None` if the segment opens or resets its
+    /// connection.
+    pub(super) fn split(self, position: usize) -> Option<[Segment<'a>; 2]> {
+        if matches!(self.control, Control::Syn | Control::Reset) {
+            return None;
+        }
+        let (first, rest) = self.data.split_at_checked(position)?;
+        let head = Segment { control: Control::Push, data: first, ..self };
+        Some([head, Segment { sequence: head.end(), data: rest, ..self }])
+    }
+
     /// The IP packet, with its checksums.
     pub(super) fn to_packet(self) -> Vec<u8> {
         let header = TcpHeader {

@@ -11,6 +11,7 @@ use rashomon_core::{
     Usage, UserTests, World, WorldError, excerpt,
 };
 use rashomon_linux::usage::{cpu_time, memory_of_group, syncs_implicitly};
+use rashomon_net::fabric::FrameTrap;
 use rashomon_process::lifecycle::ProcessState;
 use rashomon_process::sockets::may_listen;
 use rashomon_process::{doing, logging};
@@ -61,6 +62,10 @@ impl Breakpoints for LiveWorld {
         if let Some(event) = self.network.fabric.trap(|trap| trap.claim(self.now(), id, kind)) {
             self.config.tracer.record(event);
         }
+    }
+
+    fn count_messages(&mut self) {
+        self.network.fabric.trap(FrameTrap::count_messages);
     }
 
     fn points(&mut self) -> Result<Vec<(Point, u64)>, WorldError> {
@@ -182,6 +187,10 @@ impl Instrumentation for LiveWorld {
         // An error in reading the counters is reported at the end of the run.
         let links = self.network.fabric.traffic().into_iter().flat_map(|traffic| traffic.links);
         links.map(|(link, counts)| (link, counts.delivered)).collect()
+    }
+
+    fn sent(&mut self) -> Vec<(Link, u64)> {
+        self.network.fabric.sent()
     }
 
     fn usage(&mut self) -> Usage {

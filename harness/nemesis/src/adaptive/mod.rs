@@ -6,17 +6,19 @@
 //! This nemesis does not depend on a particular program. It sees only acknowledged writes, ready nodes,
 //! points and the leader. It therefore also runs in a simulation, which is how it is tested.
 //!
-//! The [`Agenda`] chooses each trial, which is a list of steps, and the [`Executor`] runs them.
+//! A trial is a list of steps, which the [`Executor`] runs. It comes from the [`Checklist`] of named trials,
+//! or from the [`Episodes`] if the checklist has an opening for one.
 
 use std::time::Duration;
 
 use rashomon_core::{Breakpoint, Cluster, FaultId, Rng, Roles, Time};
 use rashomon_plan::{AdaptiveOptions, Learned, Random};
 
-use super::agenda::{Agenda, Prepared};
+use super::checklist::{Checklist, Prepared};
+use super::episodes::Episodes;
 use super::executor::Executor;
 use super::trials::Trial;
-use crate::{CrashSearch, FaultCommand, Observation, Reached, Strategy, TrialReport, TrialState};
+use crate::{CrashSearch, Demand, FaultCommand, Observation, Reached, Strategy, TrialReport, TrialState};
 
 /// The initial timeouts of the adaptive nemesis.
 #[derive(Clone, Copy, Debug)]
@@ -27,6 +29,8 @@ pub struct Timeouts {
     pub recovery: Duration,
     /// The request timeout of clients. Zero if the run has no clients.
     pub request: Duration,
+    /// The longest wait for a failover or a point that the budget allows.
+    pub longest_wait: Duration,
 }
 
 /// A trial that has just begun.
@@ -43,7 +47,8 @@ pub struct NewTrial {
 /// The nemesis that adapts the timing of its faults to the reactions of the system.
 #[derive(Debug)]
 pub(super) struct AdaptiveNemesis {
-    agenda: Agenda,
+    checklist: Checklist,
+    episodes: Episodes,
     executor: Executor,
     new_trial: Option<NewTrial>,
     is_done: bool,
@@ -57,23 +62,38 @@ impl AdaptiveNemesis {
         timeouts: Timeouts,
         rng: &mut Rng,
     ) -> AdaptiveNemesis {
-        let agenda = Agenda::new(plan, options, roles, timeouts.run, rng);
-        let executor = Executor::new(plan, timeouts, agenda.deadlines());
-        AdaptiveNemesis { agenda, executor, new_trial: None, is_done: false }
+        let checklist = Checklist::new(plan, options, roles, timeouts.run, rng);
+        let executor = Executor::new(plan, timeouts, checklist.deadlines());
+        AdaptiveNemesis {
+            checklist,
+            episodes: Episodes::new(plan),
+            executor,
+            new_trial: None,
+            is_done: false,
+        }
+    }
+
+    fn next_episode(&mut self, now: Time, cluster: &Cluster<'_>, rng: &mut Rng) -> Option<Prepared> {
+        let crashes = &self.executor.crashes;
+        let opening = self.checklist.opening(now, cluster, crashes)?;
+        let (episode, steps) = self.episodes.next(now, &opening, &self.executor.view(cluster), rng)?;
+        Some(self.checklist.begin(Trial::Episode(episode), steps, None, cluster, crashes))
     }
 
     fn begin_trial(&mut self, now: Time, cluster: &Cluster<'_>, rng: &mut Rng) {
         assert!(!self.is_done, "a trial begins after the nemesis has ended");
         let leader = cluster.leader.or(self.executor.failover.owners().first().copied());
         let cluster = Cluster { leader, ..cluster.clone() };
-        let crashes = &mut self.executor.crashes;
-        crashes.end_trial(now);
-        let Some(Prepared { trial, steps, round }) = self.agenda.next(now, &cluster, crashes, rng) else {
+        self.executor.crashes.end_trial(now);
+        self.episodes.end_trial(now);
+        let next = self.next_episode(now, &cluster, rng);
+        let next = next.or_else(|| self.checklist.next(now, &cluster, &self.executor.crashes, rng));
+        let Some(Prepared { trial, steps, round }) = next else {
             self.is_done = true;
             return;
         };
-        crashes.begin_trial(now, &trial, &steps);
-        self.executor.begin(now, steps, round, self.agenda.deadlines());
+        self.executor.crashes.begin_trial(now, &trial, &steps);
+        self.executor.begin(now, steps, round, self.checklist.deadlines());
         *self.executor.reached.learned.trials.entry(trial.to_string()).or_default() += 1;
         let is_special =
             !matches!(trial, Trial::Alone(..) | Trial::Together(..) | Trial::Link(..) | Trial::Within(_));
@@ -84,28 +104,32 @@ impl AdaptiveNemesis {
 
 impl Strategy for AdaptiveNemesis {
     fn observe(&mut self, now: Time, observation: Observation<'_>, rng: &mut Rng) {
-        let AdaptiveNemesis { agenda, executor, .. } = self;
+        let AdaptiveNemesis { checklist, executor, .. } = self;
         match observation {
             Observation::Point(node, point) => executor.observe_point(now, node, point, rng),
             Observation::Ready(nodes) => executor.ready = nodes.len(),
             Observation::Sent(write) => executor.failover.sent(write),
             Observation::Acknowledged(node, write) => executor.observe_ack(now, write, node),
             Observation::Progress(invoked) => executor.observe_progress(invoked),
-            Observation::Calls(calls) => agenda.observe_calls(calls),
-            Observation::Silent(nodes) => agenda.silence.nodes.clone_from(nodes),
-            Observation::Unobserved(roles) => agenda.silence.unobserved.clone_from(roles),
-            Observation::NoEffect(kind) => agenda.retry(kind, &executor.crashes),
+            Observation::StoreIsEmpty(is_empty) => {
+                checklist.can_empty_store = true;
+                executor.is_store_empty = is_empty;
+            }
+            Observation::Calls(calls) => checklist.observe_calls(calls),
+            Observation::Silent(nodes) => checklist.silence.nodes.clone_from(nodes),
+            Observation::Unobserved(roles) => checklist.silence.unobserved.clone_from(roles),
+            Observation::NoEffect(kind) => checklist.retry(kind, &executor.crashes),
             Observation::Recovered => {
-                agenda.observe_recovery_check(executor.pass_recovery_check(now));
+                checklist.observe_recovery_check(executor.pass_recovery_check(now));
                 if executor.needs_longer_wait() {
-                    agenda.repeat_last();
+                    checklist.repeat_last();
                 }
             }
             Observation::Search(all) => {
-                agenda.observe_tries(&all.trials);
+                checklist.observe_tries(&all.trials);
                 executor.crashes.known.clone_from(&all.points);
             }
-            Observation::TimeLeft(time, is_last_run) => agenda.set_deadline(now + time, is_last_run),
+            Observation::TimeLeft(time, is_last_run) => checklist.set_deadline(now + time, is_last_run),
             Observation::TrialsCancelled => self.is_done = true,
             Observation::Probe(..)
             | Observation::Sync(..)
@@ -124,6 +148,11 @@ impl Strategy for AdaptiveNemesis {
         }
         let was_idle = self.executor.state() == TrialState::Idle;
         let commands = self.executor.due(now, cluster, rng);
+        for command in &commands {
+            if let (FaultCommand::Inject { fault, .. }, true) = (command, self.episodes.is_running()) {
+                self.checklist.observe_turn_of(fault.kind());
+            }
+        }
         if was_idle {
             self.begin_trial(now, cluster, rng);
         }
@@ -135,15 +164,15 @@ impl Strategy for AdaptiveNemesis {
     }
 
     fn breakpoints(&self) -> Vec<Breakpoint> {
-        self.executor.crashes.attempt.iter().map(|attempt| attempt.breakpoint.clone()).collect()
+        self.executor.breakpoint().cloned().into_iter().collect()
     }
 
     fn awaits_new_leaders(&self) -> bool {
         true
     }
 
-    fn needs_many_writes(&self) -> bool {
-        self.executor.needs_many_writes()
+    fn demand(&self) -> Demand {
+        if self.episodes.is_running() { Demand::EvenLoad } else { self.executor.demand() }
     }
 
     fn trial_state(&self) -> Option<TrialState> {
@@ -163,9 +192,9 @@ impl Strategy for AdaptiveNemesis {
         };
         TrialReport {
             reached: Reached { learned, ..*reached },
-            remaining: self.agenda.remaining(),
-            postponed: self.agenda.silence.left_out(),
-            has_dropped_kinds: self.is_done && self.agenda.has_dropped_kinds(),
+            remaining: self.checklist.remaining(),
+            postponed: self.checklist.silence.left_out(),
+            has_dropped_kinds: self.is_done && self.checklist.has_dropped_kinds(),
         }
     }
 

@@ -5,7 +5,7 @@ use rashomon_core::{Disruption, NodeId, Point, Seed, SmallMap};
 use rashomon_plan::{DEFAULT_KINDS, Nemesis};
 
 use super::*;
-use crate::agenda::fixtures::*;
+use crate::checklist::fixtures::*;
 use crate::{FaultScheduler, Write};
 
 /// The time between two polls of the nemesis. It is late for most of them, as in a real run.
@@ -33,7 +33,12 @@ struct Passed {
 impl Run {
     /// A run without clients, so that the nemesis waits 2 s for each reaction.
     fn new(plan: Random, system: System, limit: u64) -> Run {
-        let timeouts = Timeouts { run: secs(limit), recovery: secs(30), request: Duration::ZERO };
+        let timeouts = Timeouts {
+            run: secs(limit),
+            recovery: secs(30),
+            request: Duration::ZERO,
+            longest_wait: Duration::MAX,
+        };
         Run::with_timeouts(plan, system, timeouts, Seed(1).rng())
     }
 
@@ -54,7 +59,7 @@ impl Run {
         }
         scheduler.observe(*now, Observation::Ready(&running));
         scheduler.observe(*now, Observation::Progress(*now));
-        for Breakpoint { nodes, points } in scheduler.breakpoints() {
+        for Breakpoint { nodes, points, .. } in scheduler.breakpoints() {
             let node = nodes.into_iter().find(|node| running.contains(node));
             let point = points.into_iter().find(|point| *point != file("never"));
             if let Some((node, point)) = node.zip(point) {
@@ -100,7 +105,7 @@ impl Run {
             }
             if let Some(current) = &mut current {
                 current.faults.extend(faults);
-                current.needs_many_writes |= self.scheduler.needs_many_writes();
+                current.needs_many_writes |= self.scheduler.demand() == Demand::ManyWrites;
             }
             if self.scheduler.is(TrialState::AtRecoveryCheck) {
                 self.check_recovery();
@@ -182,7 +187,8 @@ fn a_search_of_a_replicated_system_with_an_action() {
 
 #[test]
 fn a_trial_is_repeated_with_longer_waits_while_no_node_takes_over() {
-    let timeouts = Timeouts { run: secs(300), recovery: secs(30), request: secs(1) };
+    let timeouts =
+        Timeouts { run: secs(300), recovery: secs(30), request: secs(1), longest_wait: Duration::MAX };
     let plan = at_least(0, test(&[Pause]));
     let run = Run::with_timeouts(plan, System::peers(3).led_by(2), timeouts, Seed(1).rng());
     insta::assert_snapshot!(run.schedule());
@@ -190,7 +196,8 @@ fn a_trial_is_repeated_with_longer_waits_while_no_node_takes_over() {
 
 #[test]
 fn without_a_known_leader_the_trial_of_a_role_hits_the_node_that_acknowledges_the_writes() {
-    let timeouts = Timeouts { run: secs(30), recovery: secs(30), request: Duration::ZERO };
+    let timeouts =
+        Timeouts { run: secs(30), recovery: secs(30), request: Duration::ZERO, longest_wait: Duration::MAX };
     for seed in 0..10 {
         let plan = only(&["kill worker"], test(&[Kill]));
         let mut run = Run::with_timeouts(plan, System::services(), timeouts, Seed(seed).rng());
@@ -208,14 +215,14 @@ fn only_a_long_absence_of_a_follower_needs_many_writes() {
     let catch_up = "crash during catch-up";
     assert_eq!(
         needs.collect::<Vec<_>>(),
-        [("kill", false), ("storm", false), (catch_up, false), (catch_up, true)]
+        [("kill", false), ("churn", false), (catch_up, false), (catch_up, true)]
     );
 }
 
 #[test]
 fn the_report_has_the_trials_the_missed_points_and_the_rare_points_of_this_run() {
     let mut plan = with_crash_points(test(&[Kill]));
-    plan.learned.trials.insert("storm".into(), 1);
+    plan.learned.trials.insert("churn".into(), 1);
     plan.learned.rare_points.insert("compact".into(), [file("merge")].into());
     let mut run = Run { points: vec![file("never")], ..Run::new(plan.clone(), System::peers(1), 30) };
     run.trials();

@@ -247,7 +247,7 @@ impl CrashSearch {
             candidates(moment).filter(|(_, tries)| score(*tries) > level && crashes(*tries) <= level);
         let points = expected.iter().chain(missed.map(|(point, _)| point));
         let points = points.map(|point| self.with_skip(point, rng)).collect();
-        Some(Attempt { fault, breakpoint: Breakpoint { nodes, points }, expected })
+        Some(Attempt { fault, breakpoint: Breakpoint::new(nodes, points), expected })
     }
 
     /// The timeout of a wait for a point while the nodes serve requests.
@@ -330,7 +330,7 @@ pub fn planned(fault: Fault, point: &Point, cluster: &Cluster<'_>, rng: &mut Rng
             (fault.at(Target::Nodes(nodes.clone())), nodes)
         }
     };
-    Attempt { fault, breakpoint: Breakpoint { nodes, points: vec![point.clone()] }, expected: Vec::new() }
+    Attempt { fault, breakpoint: Breakpoint::new(nodes, vec![point.clone()]), expected: Vec::new() }
 }
 
 #[cfg(test)]

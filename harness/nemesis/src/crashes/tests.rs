@@ -3,7 +3,7 @@ use rashomon_core::{RoleInfo, Roles, Seed};
 use rashomon_plan::AdaptiveOptions;
 
 use super::*;
-use crate::agenda::fixtures::*;
+use crate::checklist::fixtures::*;
 
 #[test]
 fn only_frequent_classes_are_skipped() {

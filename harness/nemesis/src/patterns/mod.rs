@@ -1,7 +1,6 @@
 //! The steps of each trial: short lists of faults, and of things to wait for.
 
 mod rare;
-mod storm;
 #[cfg(test)]
 mod tests;
 
@@ -36,8 +35,6 @@ pub(super) struct Patterns {
     crashes: Bag<FaultKind>,
     /// The kinds of fault under which nodes keep working.
     others: Bag<FaultKind>,
-    /// The kinds of fault that a [`Trial::Storm`] injects.
-    pub(super) storm_kinds: Vec<FaultKind>,
     /// Like [`SHORT_ABSENCE`], for the next trial of catch-up.
     pub(super) absence: (u32, Duration),
     max_down: MaxDown,
@@ -53,7 +50,6 @@ impl Patterns {
             choices: Choices::new(plan),
             outages: bag(FaultKind::is_outage),
             crashes: bag(FaultKind::is_crash),
-            storm_kinds: storm::kinds(&plan.kinds),
             absence: SHORT_ABSENCE,
             max_down: plan.max_down,
             no_slow_disk: plan.no_slow_disk,
@@ -61,10 +57,9 @@ impl Patterns {
         }
     }
 
-    /// Lets storms and mixed trials choose among the outages in `kinds`.
+    /// Lets mixed trials choose among the outages in `kinds`.
     pub(super) fn set_outages(&mut self, kinds: &[FaultKind]) {
         self.outages = Bag::new(kinds.iter().copied().filter(|kind| kind.is_outage()).collect());
-        self.storm_kinds = storm::kinds(kinds);
     }
 
     /// The steps of a trial, up to its healing.
@@ -77,7 +72,7 @@ impl Patterns {
     ) -> Vec<Step> {
         // A caller notices an outage only when its own timeouts have expired.
         let wait = |rng: &mut Rng| Step::Linger(rng.random_range(100..=200));
-        let steps = match trial {
+        let mut steps = match trial {
             Trial::Alone(kind, None) => self.plain(*kind, rng),
             Trial::Alone(kind, Some(role)) => {
                 vec![self.at_member(*kind, role, cluster, rng), Step::React { may_repeat: true }, wait(rng)]
@@ -108,12 +103,18 @@ impl Patterns {
             Trial::CrashDuring(state) => return self.crash_during(*state, cluster, crashes, rng),
             Trial::FailoverDuring { fault, action } => self.failover_during(*fault, *action, cluster, rng),
             Trial::RestartAfter(action) => self.restart_after(*action, cluster, rng),
-            Trial::Storm => return self.storm(rng),
+            Trial::HeldDuring(action) => self.held_during(*action, rng),
+            Trial::WhenEmpty(action) => self.when_empty(*action, rng),
+            Trial::Episode(_) => unreachable!("the checklist has no episodes"),
             Trial::CrashPoints => return crashes.steps(cluster.nodes.len(), rng),
             Trial::Quiet => vec![Step::Sleep(QUIET_TIME)],
             Trial::Round(_) | Trial::ResetInRecovery => vec![Step::Round],
             Trial::Mixed => self.mixed(rng),
         };
+        // A system that stays available reacts to no partition, so only its requests can show one.
+        if matches!(trial.kind(), Some(FaultKind::Partition | FaultKind::Isolate)) {
+            steps.push(Step::Meet);
+        }
         if self.no_slow_disk { steps } else { with_slow_disks(steps) }
     }
 

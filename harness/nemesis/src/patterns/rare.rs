@@ -18,6 +18,8 @@ pub(crate) const SHORT_ABSENCE: (u32, Duration) = (2000, Duration::from_secs(6))
 /// crash at the right point often does damage only with the right requests in flight.
 const TIME_FOR_CRASHES: Duration = Duration::from_secs(8);
 const CRASHES_PER_TRIAL: usize = 3;
+/// How long an action is repeated while threads are held, and how often at most.
+const HELD_ACTIONS: (Duration, usize) = (Duration::from_secs(10), 20);
 
 impl Patterns {
     /// A crash at a point that only this state reaches, or at a random time if no such point is known.
@@ -103,6 +105,31 @@ impl Patterns {
             steps.extend([Step::Background(begin), delay]);
             steps.extend([self.at(fault, target, rng), REACT, linger(rng), Step::HealAll, Step::Recover]);
         }
+        steps
+    }
+
+    /// The steps that run an action to its end many times, while threads are held.
+    pub(super) fn held_during(&mut self, action: FaultKind, rng: &mut Rng) -> Vec<Step> {
+        let mut steps = vec![Step::Background(self.choices.fault(FaultKind::Preempt, rng))];
+        for _ in 0..HELD_ACTIONS.1 {
+            // The command of an action may only begin its work.
+            steps.extend([self.any(action, rng), Step::Linger(50), Step::Heal, Step::Serve]);
+            steps.push(Step::EndAfter(HELD_ACTIONS.0));
+        }
+        steps
+    }
+
+    /// The steps that delete all keys, run an action if there is one, and restart the nodes if they may.
+    pub(super) fn when_empty(&mut self, action: Option<FaultKind>, rng: &mut Rng) -> Vec<Step> {
+        let mut steps = vec![Step::Empty];
+        if let Some(action) = action {
+            steps.extend([self.any(action, rng), Step::Linger(50), Step::Heal, Step::Serve]);
+        }
+        if self.crashes.contains(&FaultKind::Kill) {
+            let target = if self.max_down == MaxDown::All { Target::All } else { Target::One };
+            steps.push(Step::Inject(Fault::Kill { target }));
+        }
+        steps.extend([Step::Refill, pause(300, rng)]);
         steps
     }
 

@@ -1,11 +1,10 @@
 use rashomon_core::FaultKind::{
-    Clock, FullDisk, Kill, Loss, Membership, Partition, Pause, PowerOff, Preempt, RollingRestart,
-    RollingUpgrade,
+    Clock, FullDisk, Kill, Loss, Partition, PowerOff, Preempt, RollingRestart, RollingUpgrade,
 };
 use rashomon_core::Seed;
 
 use super::*;
-use crate::agenda::fixtures::*;
+use crate::checklist::fixtures::*;
 use crate::states::RareState;
 
 fn steps(plan: &Random, trial: &Trial, system: &System, rng: &mut Rng) -> Vec<Step> {
@@ -46,7 +45,9 @@ fn the_trial_of_a_role_hits_its_leader_or_else_any_of_its_nodes() {
         (System::groups(), "b", &["n5"]),
     ] {
         for kind in [Kill, Partition] {
-            let expected = targets.iter().map(|target| format!("{kind} {target}, react or repeat, linger"));
+            let end = if kind == Partition { ", meet" } else { "" };
+            let expected =
+                targets.iter().map(|target| format!("{kind} {target}, react or repeat, linger{end}"));
             let trial = Trial::Alone(kind, Some(role.into()));
             assert_eq!(variants(&test(&[kind]), &trial, &system), expected.collect::<Vec<_>>());
         }
@@ -58,8 +59,8 @@ fn the_other_trials_of_roles_hit_the_nodes_that_their_names_say() {
     for (trial, expected) in [
         (Trial::Together(Kill, None), "kill all, linger"),
         (Trial::Together(Kill, Some("a".into())), "kill a, linger"),
-        (Trial::Link("router".into(), "a".into()), "partition router | a, linger"),
-        (Trial::Within("a".into()), "partition n2 | n3 n4, react or repeat, linger"),
+        (Trial::Link("router".into(), "a".into()), "partition router | a, linger, meet"),
+        (Trial::Within("a".into()), "partition n2 | n3 n4, react or repeat, linger, meet"),
         (Trial::Long(Kill, "a".into()), "kill a, sleep 30s, sleep"),
         (Trial::Quiet, "sleep 60s"),
     ] {
@@ -77,47 +78,6 @@ fn a_mixed_trial_puts_an_outage_only_on_top_of_a_fault_that_leaves_nodes_running
     assert_eq!(mixed(&[Kill, RollingRestart]), [kill, "rolling-restart, linger"]);
     assert_eq!(mixed(&[Kill, FullDisk]), ["full-disk, linger, heal, linger, repair, sleep", kill]);
     assert_eq!(mixed(&[Loss]), ["loss, linger"]);
-}
-
-#[test]
-fn the_background_of_a_storm_takes_no_node_down() {
-    for (kind, expected) in [(Loss, true), (RollingRestart, false), (FullDisk, false), (Membership, false)] {
-        let mut patterns = Patterns::new(&test(&[Kill, kind]));
-        let has_background = |seed| matches!(patterns.storm(&mut Seed(seed).rng())[0], Step::Background(_));
-        assert_eq!((0..20).any(has_background), expected, "{kind}");
-    }
-}
-
-/// The different sequences of steps that follow the first fault of a storm of two kinds, and a later fault.
-fn after_faults_of_storm(plan: &Random) -> [Vec<String>; 2] {
-    [1, 2].map(|number| {
-        outcomes(|rng| {
-            let steps = Patterns::new(plan).storm(rng);
-            outline(steps.split(|step| matches!(step, Step::Inject(_))).nth(number).unwrap())
-        })
-    })
-}
-
-#[test]
-fn the_faults_of_a_storm_may_overlap_and_it_ends_only_after_every_kind() {
-    let [first, later] = after_faults_of_storm(&test(&[Kill, Pause]));
-    assert_eq!(first, ["failover, sleep", "failover, sleep, heal, sleep"]);
-    assert_eq!(
-        later,
-        [
-            "failover, sleep, end after 20s",
-            "failover, sleep, heal, sleep, end after 20s",
-            "heal, failover, sleep, end after 20s",
-            "heal, failover, sleep, heal, sleep, end after 20s",
-        ]
-    );
-}
-
-#[test]
-fn under_max_down_a_storm_waits_for_all_nodes_after_each_fault() {
-    let [first, later] = after_faults_of_storm(&minority(test(&[Kill, Pause])));
-    assert_eq!(first, ["failover, sleep, heal, serve, sleep"]);
-    assert_eq!(later, ["failover, sleep, heal, serve, sleep, end after 20s"]);
 }
 
 /// The steps of a crash during a state that has a crash point of its own.
@@ -188,4 +148,20 @@ fn all_nodes_restart_after_an_action_and_under_max_down_one_by_one() {
         let expected = format!("compact one, linger, heal, {}", restarts.join(", "));
         assert_eq!(variants(&plan, &Trial::RestartAfter(compact()), &System::peers(2)), [expected]);
     }
+}
+
+#[test]
+fn an_action_runs_to_its_end_many_times_while_threads_are_held() {
+    let [steps] = &outlines(&[Preempt, compact()], &Trial::HeldDuring(compact()))[..] else { panic!() };
+    let once = ", compact, linger, heal, serve, end after 10s";
+    assert_eq!(*steps, format!("preempt in the background{}", once.repeat(20)));
+}
+
+#[test]
+fn an_empty_store_gets_its_action_and_is_restarted_before_any_write() {
+    let steps = |plan: &Random, action| variants(plan, &Trial::WhenEmpty(action), &System::peers(3));
+    assert_eq!(steps(&test(&[Kill]), None), ["empty, kill all, refill, sleep"]);
+    assert_eq!(steps(&minority(test(&[Kill])), None), ["empty, kill one, refill, sleep"]);
+    let without_kill = "empty, compact one, linger, heal, serve, refill, sleep";
+    assert_eq!(steps(&test(&[compact()]), Some(compact())), [without_kill]);
 }

@@ -218,7 +218,7 @@ impl Round {
                 point.skipping(rng.random_range(0..=most) as u32)
             });
         let nodes = self.restarted.map_or_else(|| roles.fault_targets(), |node| vec![node]);
-        let breakpoint = Breakpoint { nodes, points: points.collect() };
+        let breakpoint = Breakpoint::new(nodes, points.collect());
         let fault = self.fault(Target::Source);
         let end = if level < turns(self.kind).into() { self.first_pass } else { self.end };
         (now < end && self.misses < MAX_MISSES).then_some(Attempt { fault, breakpoint, expected })

@@ -4,7 +4,7 @@ use rashomon_plan::Random;
 use serde_json::{from_value, json};
 
 use super::*;
-use crate::agenda::fixtures::*;
+use crate::checklist::fixtures::*;
 
 #[test]
 fn each_round_gets_the_points_that_fit_it() {
@@ -176,7 +176,7 @@ fn a_restart_kills_one_caller_and_resets_only_the_calls_of_that_node() {
     let roles = &System::services().roles;
     let restarts = outcomes(|rng| {
         let round = Round::with_restart(search, roles, rng).unwrap();
-        let Breakpoint { nodes, points } = choose(&round, search, 0).unwrap().breakpoint;
+        let Breakpoint { nodes, points, .. } = choose(&round, search, 0).unwrap().breakpoint;
         let names: Vec<&str> = points.iter().map(|point| &*point.message().unwrap().name).collect();
         format!("{}, reset {nodes:?} at {}", describe(&round.first_steps()), names.join(" "))
     });

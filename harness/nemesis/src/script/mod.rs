@@ -6,7 +6,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use rashomon_core::{
-    AnyProbe, Breakpoint, Cluster, Disruption, Fault, FaultId, NodeId, Point, ProbeRecord, Rng, Target, Time,
+    AnyProbe, Breakpoint, Cluster, Disruption, Fault, FaultId, MessageName, NodeId, Point, ProbeRecord, Rng,
+    Target, Time,
 };
 use rashomon_plan::{PlannedTime, ProbeMatch, Script, ScriptStep, is_first_start};
 
@@ -178,7 +179,10 @@ impl ScriptedFaults {
         commands: &mut Vec<FaultCommand>,
     ) -> State {
         assert!(matches!(self.steps[position].1, State::Armed { .. }), "a step fires before its trigger");
-        let step = self.steps[position].0.clone();
+        let mut step = self.steps[position].0.clone();
+        // The point of a fault of messages selects them, and the step does not wait for it.
+        let changes_messages = step.fault.as_ref().is_some_and(|fault| fault.kind().changes_messages());
+        let selected = step.point.take_if(|_| changes_messages).and_then(|point| MessageName::of(&point));
         let reached = self.attempts.remove(&position);
         // A step with a point waits for as long as that takes.
         let start = self.planned_starts.remove(&position).filter(|_| step.point.is_none());
@@ -202,7 +206,7 @@ impl ScriptedFaults {
         };
         let id = FaultId(step.id.unwrap_or(self.next_id));
         self.next_id += 1;
-        if let Some(disruption) = fault.resolve(cluster, rng) {
+        if let Some(disruption) = fault.resolve(cluster, rng).map(|all| all.of_message(selected)) {
             // If the step has missed its `heal` because it was late, it keeps its length.
             let end = self.missed_ends.remove(&position);
             let length = end.zip(start).and_then(|(end, start)| end.checked_sub(start));

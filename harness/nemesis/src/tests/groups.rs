@@ -16,16 +16,17 @@ fn with_cluster<T>(group_leaders: &[NodeId], test: impl FnOnce(&Cluster<'_>) -> 
     test(&Cluster { nodes, roles, running: nodes, leader: Some(LEADERS[0]), group_leaders, source: None })
 }
 
-/// The trials that a search begins in the first minute of a budget in seconds, each with its first fault.
+/// The trials that a search begins in the first two minutes of a budget in seconds, each with its first fault.
 fn first_trials(cluster: &Cluster<'_>, budget: u64, seed: u64) -> Vec<(String, Disruption)> {
     let options = AdaptiveOptions { search: true, ..AdaptiveOptions::default() };
     let plan = Nemesis::Random(Random::new_adaptive(DEFAULT_KINDS.to_vec(), options));
     let second = Duration::from_secs(1);
-    let timeouts = Timeouts { run: second * 170, recovery: second * 5, request: second };
+    let timeouts =
+        Timeouts { run: second * 170, recovery: second * 5, request: second, longest_wait: Duration::MAX };
     let mut scheduler = FaultScheduler::observing(&plan, cluster.roles, timeouts, Seed(seed).rng());
     scheduler.observe(Time::ZERO, Observation::TimeLeft(Duration::from_secs(budget), true));
     let mut trials = Vec::new();
-    while let Some(now) = scheduler.next_due().filter(|due| *due <= Time::ZERO + second * 60) {
+    while let Some(now) = scheduler.next_due().filter(|due| *due <= Time::ZERO + second * 120) {
         scheduler.observe(now, Observation::Ready(cluster.nodes));
         scheduler.observe(now, Observation::Progress(now));
         for command in scheduler.due(now, cluster) {

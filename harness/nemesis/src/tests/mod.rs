@@ -547,7 +547,8 @@ fn the_adaptive_nemesis_restarts_every_node_whose_disk_has_failed_before_the_run
     let plan = Nemesis::Random(Random::new_adaptive(kinds, AdaptiveOptions::default()));
     for seconds in 11..40 {
         let run = Duration::from_secs(seconds);
-        let timeouts = Timeouts { run, recovery: RUN, request: Duration::from_secs(1) };
+        let timeouts =
+            Timeouts { run, recovery: RUN, request: Duration::from_secs(1), longest_wait: Duration::MAX };
         let roles = Roles::assign(&[RoleInfo::PEER], &NODES).unwrap();
         let mut scheduler = FaultScheduler::observing(&plan, &roles, timeouts, Seed(seconds).rng());
         scheduler.observe(Time::ZERO, Observation::Ready(&NODES));

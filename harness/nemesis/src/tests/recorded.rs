@@ -29,7 +29,7 @@ fn waiting_for_a_point() -> FaultScheduler {
     let crash = RecordedFault { point: Some(point("write log")), ..recorded(2, 3, "kill n1") };
     let mut scheduler = recording(vec![recorded(1, 5, "pause n3"), crash, recorded(6, 7, "kill n4")]);
     assert_eq!(schedule(&mut scheduler, 3), ["1000 ms: pause n3"]);
-    assert_eq!(scheduler.breakpoints(), [Breakpoint { nodes: ids(&[1]), points: vec![point("write log")] }]);
+    assert_eq!(scheduler.breakpoints(), [Breakpoint::new(ids(&[1]), vec![point("write log")])]);
     assert_eq!(scheduler.waited(secs(3)), Duration::from_secs(1));
     scheduler
 }

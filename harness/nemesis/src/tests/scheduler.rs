@@ -25,7 +25,12 @@ fn at_times(times: [u64; 4]) -> Vec<String> {
 
 fn adaptive(kind: FaultKind) -> FaultScheduler {
     let plan = Nemesis::Random(Random::new_adaptive(vec![kind], AdaptiveOptions::default()));
-    let timeouts = Timeouts { run: Duration::from_mins(10), recovery: RUN, request: Duration::from_secs(1) };
+    let timeouts = Timeouts {
+        run: Duration::from_mins(10),
+        recovery: RUN,
+        request: Duration::from_secs(1),
+        longest_wait: Duration::MAX,
+    };
     FaultScheduler::observing(&plan, cluster().roles, timeouts, Seed(1).rng())
 }
 
@@ -103,7 +108,7 @@ fn each_strategy_has_only_its_own_abilities() {
             ("trials", scheduler.has_trials()),
             ("crash search", scheduler.crash_search().is_some()),
             ("new leaders", scheduler.awaits_new_leaders()),
-            ("many writes", scheduler.needs_many_writes()),
+            ("many writes", scheduler.demand() == crate::Demand::ManyWrites),
             ("syncs", scheduler.triggers_on_syncs()),
             ("resumes", scheduler.resume(secs(1), FaultId(9))),
         ];
@@ -141,5 +146,5 @@ fn a_longer_absence_of_a_follower_needs_many_writes() {
     // A trial of catch-up has shown nothing new, so the next one lets the follower miss more writes.
     scheduler.crash_search().unwrap().rare.has_unique_operation = Some(false);
     assert_eq!(schedule(&mut scheduler, 5).len(), 1);
-    assert!(scheduler.needs_many_writes());
+    assert_eq!(scheduler.demand(), crate::Demand::ManyWrites);
 }

@@ -58,7 +58,7 @@ fn a_crash_hits_the_node_that_reaches_its_point_and_its_wait_extends_the_run() {
     let mut scheduler = script(CRASH);
     let wanted = point("write log");
     assert_eq!(schedule(&mut scheduler, 2), [""; 0]);
-    assert_eq!(scheduler.breakpoints(), [Breakpoint { nodes: NODES.to_vec(), points: vec![wanted.clone()] }]);
+    assert_eq!(scheduler.breakpoints(), [Breakpoint::new(NODES.to_vec(), vec![wanted.clone()])]);
     for other in [point("fsync log"), wanted.skipping(1)] {
         scheduler.observe(secs(2), Observation::Point(NodeId(3), &other));
         assert_eq!(scheduler.next_due(), None, "{other}");

@@ -71,7 +71,7 @@ pub(crate) fn for_search(asked: &Plan) -> PlanFile {
 ///
 /// A short search may have only one run. So every run also gets the kinds that its first trials need: the
 /// default faults, `preempt`, the operator actions of the system file, and faults of connections if there are
-/// several services.
+/// several services. Other systems get the faults of messages that their episodes need.
 pub(crate) fn draw_kinds(seed: Seed, system: &System, mut pool: Vec<FaultKind>) -> Vec<FaultKind> {
     let rng = &mut seed.split("kinds").rng();
     let profile = Profile::of(seed.0);
@@ -106,7 +106,9 @@ pub(crate) fn draw_kinds(seed: Seed, system: &System, mut pool: Vec<FaultKind>) 
     kinds.extend(pool.into_iter().filter(|kind| {
         let is_of_services = *kind == FaultKind::Stop || kind.is_connection();
         let is_of_drivers = matches!(kind, FaultKind::Reset | FaultKind::Stall);
+        let is_of_episodes = matches!(kind, FaultKind::Delay | FaultKind::Reorder | FaultKind::Loss);
         DEFAULT_KINDS.contains(kind)
+            || !has_services && is_of_episodes
             || kind.is_action()
             || has_services && is_of_services
             || system.declared.has_client_program && is_of_drivers

@@ -25,6 +25,11 @@ pub(super) fn delivered(world: &mut dyn World) -> Vec<(Link, u64)> {
     world.instrumentation().map_or_default(Instrumentation::delivered)
 }
 
+/// Like [`delivered`], with the messages that were dropped.
+pub(super) fn sent(world: &mut dyn World) -> Vec<(Link, u64)> {
+    world.instrumentation().map_or_default(Instrumentation::sent)
+}
+
 /// Begins the health checks that are due, and returns the ready nodes that have a health check. Only
 /// supervised programs have health checks.
 pub(super) fn start_health_checks(world: &mut dyn World) -> Vec<NodeId> {

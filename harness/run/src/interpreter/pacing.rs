@@ -225,7 +225,15 @@ impl Pacing<'_> {
 
     /// Decides whether another trial fits into the budget. The main phase began at `start`. `None` without a
     /// deadline.
-    pub(super) fn pace(&mut self, now: Time, start: Time, work: &FinalWork) -> Option<Pace> {
+    ///
+    /// A run of a short search that `may_be_short` leaves time for other runs, which draw other settings.
+    pub(super) fn pace(
+        &mut self,
+        now: Time,
+        start: Time,
+        work: &FinalWork,
+        may_be_short: bool,
+    ) -> Option<Pace> {
         let left = self.budget.left()?;
         let elapsed = now.since(work.first_success);
         let reserve = self.reserve(elapsed, work);
@@ -238,6 +246,18 @@ impl Pacing<'_> {
         self.overhead = self.first_start + requests + reserve.after(requests + SHORTEST_TRIAL);
         if time < SHORTEST_TRIAL {
             return Some(Pace::EndTrials);
+        }
+        if let Some(share) = self.budget.share_of_run().filter(|_| may_be_short && self.search.is_some()) {
+            let share = share.max(self.overhead * 2);
+            let own = share.saturating_sub(now.since(start));
+            if self.budget.fits_cluster(own + self.reserved + self.overhead) {
+                let is_over = own < SHORTEST_TRIAL;
+                return Some(if is_over {
+                    Pace::EndTrials
+                } else {
+                    Pace::Continue { time: own, is_last_run: false }
+                });
+            }
         }
         // Another run could begin only after the final checks of this one.
         let is_last_run = !self.budget.fits_cluster(self.reserved + self.overhead);
@@ -268,6 +288,33 @@ mod tests {
         };
         assert_eq!([time(0, 70), time(15, 55), time(20, 50), time(20, 0)], [20, 5, 0, 0]);
         assert!(time(0, u64::MAX) > 0);
+    }
+
+    #[test]
+    fn a_run_of_a_short_search_takes_a_third_of_the_budget_if_another_run_fits() {
+        crate::register_systems();
+        let file = rashomon_plan::parse("plan", r#"{"version": 1, "system": "raft"}"#).unwrap();
+        let mut plan = rashomon_plan::Request::new(file).resolve_or(1).unwrap();
+        let interrupted = AtomicBool::new(false);
+        let mut time = |budget, first_start, may_be_short| {
+            let search = Some(crate::Experience::default().begin(&mut plan));
+            let [budget, first_start] = [budget, first_start].map(Duration::from_secs);
+            let mut pacing = Pacing::new(TimeBudget::start(budget), search, first_start, &interrupted);
+            let zero = Duration::ZERO;
+            let work = FinalWork {
+                recovery: zero,
+                has_restarted: true,
+                reads: 0,
+                first_success: Time::ZERO,
+                waits: zero,
+            };
+            match pacing.pace(Time::ZERO, Time::ZERO, &work, may_be_short) {
+                Some(Pace::Continue { time, .. }) => time.as_secs(),
+                _ => 0,
+            }
+        };
+        assert_eq!([time(120, 1, true), time(120, 25, true)], [40, 52]);
+        assert!([time(120, 40, true), time(120, 1, false), time(180, 1, true)].iter().all(|time| *time > 90));
     }
 
     #[test]

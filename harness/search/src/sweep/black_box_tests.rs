@@ -123,6 +123,39 @@ fn faults_of_a_minority_never_take_a_quorum_away() {
 }
 
 #[test]
+fn a_search_aims_at_the_messages_that_its_world_has_seen_and_a_replay_has_the_same_faults() {
+    let nemesis = r#"{"kinds": ["partition", "kill", "reorder"], "adaptive": true, "search": true}"#;
+    let plan = plan(&format!(r#""nodes": 3, "time-limit": "120s", "nemesis": {nemesis}"#));
+    let (_out, run) = stored_run(&plan);
+    assert_eq!(run.verdict.valid, Validity::Valid, "{}", run.verdict.summary);
+    let trials = &run.facts.record.learned.trials;
+    for name in ["churn", "cuts at turns", "late messages", "swarm", "kill at messages"] {
+        assert!(trials.contains_key(name), "{name}: {trials:?}");
+    }
+    assert!(run.verdict.totals.failovers > Some(30), "{:?}", run.verdict.totals);
+    let selected = |run: &rashomon_run::FinishedRun| -> Vec<_> {
+        let entries = run.folder.schedule().unwrap().unwrap().entries;
+        entries.into_iter().filter_map(|entry| entry.disruption?.message()).collect()
+    };
+    let recorded = rashomon_plan::replay::recorded(&run.folder.schedule().unwrap().unwrap().entries);
+    let replay = plan.changed(|plan| plan.nemesis = rashomon_plan::Nemesis::Recorded(recorded)).unwrap();
+    let replay = Request::new(replay.to_file()).resolve_or(0).unwrap();
+    assert!(selected(&run).len() > 3);
+    assert_eq!(selected(&stored_run(&replay).1), selected(&run));
+}
+
+#[test]
+fn a_step_of_a_script_loses_only_the_messages_that_its_point_names() {
+    let lost = |name: &str| {
+        let step = format!(r#"{{"at": "1s", "point": {{"request": "{name}"}}, "do": {{"fault": "loss"}}}}"#);
+        let verdict =
+            check(&plan(&format!(r#""nodes": 3, "time-limit": "3s", "nemesis": {{"script": [{step}]}}"#)));
+        verdict.coverage[0].took_effect
+    };
+    assert_eq!(["append", "vote"].map(lost), [1, 0]);
+}
+
+#[test]
 fn each_run_of_a_search_has_the_named_faults_and_chooses_among_the_others() {
     crate::register_systems();
     let drawn = |list, seed| {
@@ -133,7 +166,7 @@ fn each_run_of_a_search_has_the_named_faults_and_chooses_among_the_others() {
     let runs_with = |list, kind| (0..30).filter(|seed| drawn(list, *seed).kinds().contains(&kind)).count();
     let power_off = FaultKind::PowerOff;
     assert_eq!([runs_with("loss,kill", FaultKind::Loss), runs_with("all,loss", FaultKind::Loss)], [30, 30]);
-    assert!((1..30).contains(&runs_with("all", FaultKind::Loss)));
+    assert!((1..30).contains(&runs_with("all", FaultKind::Corrupt)));
     assert!((0..30).all(|seed| !drawn("all,-clock", seed).kinds().contains(&FaultKind::Clock)));
     assert!((0..30).all(|seed| drawn("all", seed).kinds().contains(&FaultKind::Membership)));
     let injected: Vec<_> = check(&drawn("power-off", 1)).coverage.iter().map(|fault| fault.kind).collect();

@@ -9,7 +9,7 @@ use rashomon_plan::Plan;
 use rashomon_results::{Ended, Note, NoteKind, RunVerdict, Status};
 use rashomon_run::{Experience, FinishedRun, RunError, SearchRun, not_run};
 
-use super::{Capacity, Series, Sweep, Turn, swept_case};
+use super::{Campaign, Capacity, FailedStart, Sweep, Turn, swept_case};
 
 /// How often a search asks whether the machine has room for another cluster.
 const POLL: Duration = Duration::from_millis(50);
@@ -37,7 +37,7 @@ pub struct Exploration<'a> {
     /// Executes the runs.
     pub runner: &'a dyn PlanRunner,
     /// The seeds of one system. The search sets `interrupted` when it has its result, to end its other runs.
-    pub series: Series<'a>,
+    pub campaign: Campaign<'a>,
     /// Estimates how many clusters the machine can run at once. `None` if that number is fixed.
     pub capacity: Option<Mutex<Capacity>>,
     /// What the runs have learned so far.
@@ -64,7 +64,7 @@ impl Exploration<'_> {
             begun.map(|(link, plan)| (self.runner.run(&plan, &link), link, plan))
         };
         let mut error = None;
-        let mut sweeps = self.series.run(begin, execute, |_, sweep, run| match run {
+        let mut sweeps = self.campaign.run(begin, execute, |_, sweep, run| match run {
             Ok((outcome, link, plan)) => {
                 if let Some(outcome) = self.record(sweep, &plan, link, outcome, &mut error) {
                     collect(outcome);
@@ -79,7 +79,7 @@ impl Exploration<'_> {
     }
 
     fn is_interrupted(&self) -> bool {
-        self.series.interrupted.load(Ordering::Relaxed)
+        self.campaign.interrupted.load(Ordering::Relaxed)
     }
 
     fn capacity(&self) -> Option<MutexGuard<'_, Capacity>> {
@@ -90,7 +90,7 @@ impl Exploration<'_> {
     fn await_turn(&self, plan: &Plan) -> bool {
         loop {
             let running = self.experience.running();
-            let fits = self.experience.fits(plan, &self.series.budget);
+            let fits = self.experience.fits(plan, &self.campaign.budget);
             if self.is_interrupted() || !fits && running == 0 {
                 return false;
             }
@@ -115,7 +115,7 @@ impl Exploration<'_> {
     /// Ends the search, and interrupts its other runs.
     fn stop(&self, sweep: &mut Sweep) {
         sweep.is_over = true;
-        self.series.interrupted.store(true, Ordering::Relaxed);
+        self.campaign.interrupted.store(true, Ordering::Relaxed);
     }
 
     /// Adds a run to the sweep, and returns it unless it is left out. The next run may begin as soon as
@@ -147,7 +147,7 @@ impl Exploration<'_> {
             capacity.restrict(half);
         }
         let is_invalid = verdict.status == Status::Invalid;
-        if error.is_some() || sweep.cases.last().is_some_and(|case| self.series.stop.is_reached_by(case)) {
+        if error.is_some() || sweep.cases.last().is_some_and(|case| self.campaign.stop.is_reached_by(case)) {
             self.stop(sweep);
         }
         link.end(outcome.as_ref().ok());
@@ -181,13 +181,13 @@ impl Exploration<'_> {
             }
             Err(failure) => {
                 let verdict = not_run(plan, failure.to_string());
-                // If an earlier run started, the system file is not at fault.
-                // An error that ends the search must not hide a violation.
-                let has_violation = sweep.cases.iter().any(|case| case.status == Status::Invalid);
-                sweep.is_over |= failure.is_lasting();
-                if failure.is_usage() && (!failure.is_lasting() || has_violation) && !sweep.cases.is_empty()
-                    || self.is_interrupted()
-                {
+                let is_case = match sweep.observe_failed_start(failure) {
+                    // An error that ends the search must not hide a violation.
+                    FailedStart::Description => sweep.cases.iter().any(|case| case.status == Status::Invalid),
+                    FailedStart::Chance => true,
+                    FailedStart::Harness => false,
+                };
+                if is_case || self.is_interrupted() {
                     sweep.cases.push(swept_case(plan, &verdict));
                 } else {
                     *error = Some(SearchError { is_usage: failure.is_usage(), text: failure.to_string() });

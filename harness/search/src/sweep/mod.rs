@@ -15,7 +15,7 @@ mod determinism;
 #[cfg(feature = "live")]
 mod exploration;
 mod seeds;
-mod series;
+mod campaign;
 mod workloads;
 #[cfg(test)]
 mod black_box_tests;
@@ -30,13 +30,13 @@ use rashomon_results::RunVerdict;
 use rashomon_run::{in_memory, info, not_run};
 use rashomon_verdict::check::Limits;
 
+pub use campaign::{Campaign, FailedStart, Seeds, Stop, Sweep, Turn};
 #[cfg(feature = "live")]
 pub use capacity::{Capacity, MAX_CLUSTERS};
 pub use determinism::Difference;
 #[cfg(feature = "live")]
 pub use exploration::{Exploration, PlanRunner, SearchError};
 pub use seeds::{SeedResults, SeedRun, SweepOutcome, seed_name, swept_case};
-pub use series::{Seeds, Series, Stop, Sweep, Turn};
 pub use workloads::workload_order;
 
 /// Simulates a plan in memory, and returns its verdict.

@@ -20,7 +20,7 @@ use super::model::{ModelChecker, ModelClients, ModelWorkload};
 use super::validation::check_names;
 use super::{TestError, TestOutcome};
 use crate::shrink::sim::{Effort, Kept, NotShrunk, keep, shrink};
-use crate::sweep::{SeedResults, SeedRun, Seeds, Series, Stop, SweepOutcome, Turn};
+use crate::sweep::{Campaign, SeedResults, SeedRun, Seeds, Stop, SweepOutcome, Turn};
 
 /// The name of a plan's text in errors.
 const PLAN: &str = "the plan";
@@ -219,7 +219,7 @@ impl Simulation {
         let seeds = environment::seeds(&self.seeds)?;
         let request = self.request()?;
         let first = request.resolve(*seeds.start())?;
-        let series = Series {
+        let campaign = Campaign {
             systems: vec![Seeds::new(*seeds.start(), Some(seeds.end() - seeds.start() + 1))],
             budget: TimeBudget::default(),
             jobs: self.jobs,
@@ -227,7 +227,7 @@ impl Simulation {
             interrupted: &AtomicBool::new(false),
         };
         let (mut results, mut failure) = (SeedResults::default(), None);
-        let mut sweeps = series.run(
+        let mut sweeps = campaign.run(
             Some,
             |_, turn| self.run_seed(&request, turn),
             |_, sweep, run| match run {

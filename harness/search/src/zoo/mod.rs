@@ -15,11 +15,10 @@ use rashomon_plan::draw::plan_of;
 use rashomon_plan::{Environment, Mode, Plan, PlanError, PlanFile, Request};
 use rashomon_results::RunVerdict;
 use rashomon_run::progress::NoObserver;
-use rashomon_run::{LOCAL_MACHINE, Settings, live};
+use rashomon_run::{LOCAL_MACHINE, Settings, TimeBudget, live};
 use serde::Serialize;
 
-use crate::sweep::check;
-use crate::{side_by_side, stop_if};
+use crate::sweep::{Campaign, Seeds, Stop, Turn, check};
 
 /// The distance between the first seeds of two searches, which keeps their ranges of seeds from overlapping.
 const APART: u64 = 1_000_000;
@@ -202,6 +201,12 @@ fn is_problem(verdict: &RunVerdict, has_bug: bool) -> bool {
         && !(has_bug && verdict.class == Some(Class::Liveness))
 }
 
+/// One search: so many seeds from `first` on, until its sweep is over.
+fn campaign(first: u64, seeds: u64, jobs: usize, interrupted: &AtomicBool) -> Campaign<'_> {
+    let systems = vec![Seeds::new(first, Some(seeds))];
+    Campaign { systems, budget: TimeBudget::default(), jobs, stop: Stop::Never, interrupted }
+}
+
 impl SearchResult {
     fn outcome(&self, variant: Variant) -> ZooOutcome {
         if !variant.is_faulty() && self.found > 0 {
@@ -256,6 +261,10 @@ impl Subject {
         is_find(verdict) || self.black_box && verdict.valid == Validity::Invalid
     }
 
+    fn shows_behaviour(&self, verdict: &RunVerdict) -> bool {
+        verdict.allowed_behaviours.iter().any(|seen| self.variant.name() == Some(&seen.behaviour))
+    }
+
     fn flags(&self) -> PlanFile {
         let file = PlanFile {
             version: 1,
@@ -295,27 +304,25 @@ impl Subject {
         let mut search = SearchResult { searches, ..SearchResult::default() };
         let mut seeds = Vec::new();
         let mut times = Vec::new();
-        let execute = |seed| {
+        let execute = |Turn { seed, .. }, ()| {
             let plan = self.plan(seed).expect("what is right for one seed is right for all");
             CheckedSeed { seed, verdict: check(&plan) }
         };
         for first in (0..search.searches).map(|number| number * APART) {
             let begun = Instant::now();
             let (mut ran, mut failures) = (0, Vec::new());
-            side_by_side(first..first + most, effort.jobs, interrupted, execute, |run| {
-                let verdict = &run.verdict;
-                ran += 1;
-                search.seen += u64::from(
-                    verdict
-                        .allowed_behaviours
-                        .iter()
-                        .any(|seen| self.variant.name() == Some(&seen.behaviour)),
-                );
-                let has_failed = verdict.valid != Validity::Valid && !verdict.is_vacuous();
-                let is_last = has_failed && is_faulty && self.is_find(verdict);
-                failures.extend(has_failed.then_some(run));
-                stop_if(is_last)
-            });
+            campaign(first, most, effort.jobs, interrupted).run(
+                |_| Some(()),
+                execute,
+                |_, sweep, run| {
+                    let verdict = &run.verdict;
+                    ran += 1;
+                    search.seen += u64::from(self.shows_behaviour(verdict));
+                    let has_failed = verdict.valid != Validity::Valid && !verdict.is_vacuous();
+                    sweep.is_over |= has_failed && is_faulty && self.is_find(verdict);
+                    failures.extend(has_failed.then_some(run));
+                },
+            );
             search.runs += ran;
             failures.order_by_key(|failure| failure.seed);
             let (invalid, others): (Vec<_>, Vec<_>) =
@@ -356,38 +363,38 @@ impl Subject {
         let mut search = SearchResult { searches: effort.searches, ..SearchResult::default() };
         let mut runs = Vec::new();
         let mut times = Vec::new();
-        for number in 0..search.searches {
+        // An error in the plan affects every seed.
+        self.live_plan(0)?;
+        let most = if self.variant.is_faulty() { effort.live } else { 1 };
+        let execute = |turn: Turn, ()| {
+            let plan = self.live_plan(turn.seed).expect("what is right for one seed is right for all");
+            live(&plan, settings, &mut NoObserver, interrupted).map(|run| run.verdict)
+        };
+        for first in (0..search.searches).map(|number| number * effort.live + 1) {
             let begun = Instant::now();
-            for run in 1..=if self.variant.is_faulty() { effort.live } else { 1 } {
-                if interrupted.load(Ordering::Relaxed) {
-                    search.is_interrupted = true;
-                    return Ok(Some(search.with_medians(runs, times)));
-                }
-                let seed = number * effort.live + run;
-                let plan = self.live_plan(seed)?;
-                search.runs += 1;
-                let outcome = match live(&plan, settings, &mut NoObserver, interrupted) {
-                    Ok(outcome) => outcome,
-                    Err(error) => {
-                        search.problems.push(error.to_string());
-                        continue;
+            let sweeps = campaign(first, most, 1, interrupted).run(
+                |_| Some(()),
+                execute,
+                |turn, sweep, run| {
+                    search.runs += 1;
+                    let verdict = match run {
+                        Ok(verdict) => verdict,
+                        Err(error) => return search.problems.push(error.to_string()),
+                    };
+                    search.seen += u64::from(self.shows_behaviour(&verdict));
+                    if self.is_find(&verdict) {
+                        search.add_find(turn.seed, &verdict);
+                        runs.push(turn.number + 1);
+                        times.push(begun.elapsed());
+                        sweep.is_over = true;
+                    } else if !interrupted.load(Ordering::Relaxed)
+                        && is_problem(&verdict, self.variant.is_faulty())
+                    {
+                        search.problems.push(format!("seed {}: {}", turn.seed, verdict.summary));
                     }
-                };
-                let verdict = &outcome.verdict;
-                let mut behaviours = verdict.allowed_behaviours.iter().map(|seen| seen.behaviour.as_str());
-                if behaviours.any(|behaviour| Some(behaviour) == self.variant.name()) {
-                    search.seen += 1;
-                }
-                if self.is_find(verdict) {
-                    search.add_find(seed, verdict);
-                    runs.push(run);
-                    times.push(begun.elapsed());
-                    break;
-                }
-                if !interrupted.load(Ordering::Relaxed) && is_problem(verdict, self.variant.is_faulty()) {
-                    search.problems.push(format!("seed {seed}: {}", verdict.summary));
-                }
-            }
+                },
+            );
+            search.is_interrupted |= !sweeps[0].is_over && interrupted.load(Ordering::Relaxed);
         }
         Ok(Some(search.with_medians(runs, times)))
     }

@@ -12,7 +12,7 @@ use rashomon_run::progress::{Event, Observer};
 use rashomon_run::{
     Experience, FinishedRun, Host, LOCAL_MACHINE, RunError, SearchRun, Settings, TimeBudget, VirtualHost,
 };
-use rashomon_search::sweep::{Exploration, PlanRunner, Seeds, Series, Stop, Turn};
+use rashomon_search::sweep::{Campaign, Exploration, PlanRunner, Seeds, Stop, Turn};
 
 use crate::cluster::interceptor::Interceptor;
 use crate::disturbance::Disturbance;
@@ -70,7 +70,7 @@ impl Scenario {
         let (status, summary) = if budget.is_some() {
             let search = Exploration {
                 runner: &runner,
-                series: Series {
+                campaign: Campaign {
                     systems: vec![Seeds::new(plan.seed.0, None)],
                     budget: runner.settings.budget.clone(),
                     jobs: 1,

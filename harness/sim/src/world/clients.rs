@@ -114,7 +114,7 @@ impl SimWorld {
         let mut arrivals = std::mem::take(&mut self.arrivals);
         let latency = self.config.timing.client;
         let seed = self.seeds.client.split_number(2 * attempt);
-        let fate = self.route(link, &mut arrivals, |_, copy| latency.draw(seed_of_copy(seed, copy)));
+        let fate = self.route(link, None, &mut arrivals, |_, copy| latency.draw(seed_of_copy(seed, copy)));
         if !self.clients.policy.sessions {
             // The connection removes duplicates, as TCP does. Only a client that retries sends a request
             // twice.
@@ -244,7 +244,7 @@ impl SimWorld {
         let mut arrivals = std::mem::take(&mut self.arrivals);
         let latency = self.config.timing.client;
         let seed = self.seeds.client.split_number(2 * attempt + 1);
-        let fate = self.route(link, &mut arrivals, |_, copy| latency.draw(seed_of_copy(seed, copy)));
+        let fate = self.route(link, None, &mut arrivals, |_, copy| latency.draw(seed_of_copy(seed, copy)));
         let at = self.now;
         let mut trace = |arrives| {
             self.tracer.record(|| TraceEvent::Answer {

@@ -288,6 +288,10 @@ impl Instrumentation for SimWorld {
         self.switch.counts().into_iter().map(|(link, counts)| (link, counts.delivered)).collect()
     }
 
+    fn sent(&mut self) -> Vec<(Link, u64)> {
+        self.switch.counts().into_iter().map(|(link, counts)| (link, counts.sent)).collect()
+    }
+
     fn usage(&mut self) -> Usage {
         let links = self.switch.counts().into_iter().filter(|(link, _)| !link.is_of_clients());
         Usage {

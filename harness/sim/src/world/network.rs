@@ -60,7 +60,7 @@ impl SimWorld {
         // The switch assigns the sequence number.
         let envelope = Envelope { from, incarnation, sequence: 0, message };
         let kind = || (self.system.message_kind)(&envelope.message);
-        match self.trap.route(link, incarnation, kind, || envelope.clone()) {
+        match self.trap.route(self.now, link, incarnation, kind, || envelope.clone()) {
             Passage::Pass => self.transmit(link, envelope),
             Passage::Drop => self.discard(link, envelope),
             Passage::Held => {}
@@ -85,7 +85,8 @@ impl SimWorld {
         let number = u64::from(link.from.0) << 16 | u64::from(link.to.0);
         let latency = self.config.timing.message;
         let seed = self.seeds.message.split_number(number);
-        let fate = self.route(link, &mut arrivals, |sequence, copy| {
+        let name = self.switch.needs_names().then(|| (self.system.message_kind)(&envelope.message));
+        let fate = self.route(link, name.as_deref(), &mut arrivals, |sequence, copy| {
             latency.draw(seed.split_number(sequence).split_number(copy))
         });
         let envelope = Envelope { sequence: fate.sequence, ..envelope };
@@ -138,10 +139,11 @@ impl SimWorld {
     pub(super) fn route(
         &mut self,
         link: Link,
+        name: Option<&str>,
         arrivals: &mut Vec<Time>,
         latency: impl Fn(u64, u64) -> Duration,
     ) -> Fate {
-        let fate = self.switch.route(self.now, link, TYPICAL_BYTES);
+        let fate = self.switch.route_named(self.now, link, TYPICAL_BYTES, name);
         let latency = |copy| latency(fate.sequence, copy);
         arrivals.clear();
         match self.config.overrides.get(&(link, fate.sequence)) {
@@ -227,6 +229,10 @@ impl Breakpoints for SimWorld {
         for (link, envelope) in lost {
             self.discard(link, envelope);
         }
+    }
+
+    fn count_messages(&mut self) {
+        self.trap.count_messages();
     }
 
     fn points(&mut self) -> Result<Vec<(Point, u64)>, WorldError> {

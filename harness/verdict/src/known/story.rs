@@ -4,7 +4,7 @@ use std::cmp::Reverse;
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use rashomon_core::{HARNESS_LOG_PREFIX, Kind, NodeId, SilentConnection, SmallMap, Time};
+use rashomon_core::{FaultKind, HARNESS_LOG_PREFIX, Kind, NodeId, OrderBy, SilentConnection, SmallMap, Time};
 use rashomon_plan::secrets;
 use rashomon_results::logs::without_colours;
 use rashomon_results::{counted, is_error, quotes};
@@ -78,6 +78,11 @@ impl Triage<'_> {
             }
             [fault] if blame.until < fault.until => format!("during `{}`", fault.text),
             [fault] => format!("after `{}`{}", fault.text, length(fault)),
+            [oldest, _, _, .., last] if blame.named().is_empty() => {
+                let time = last.from.since(oldest.from).as_secs_f64();
+                let (count, kinds) = (suspects.len(), count_kinds(&suspects));
+                format!("after {count} faults in {time:.1} s ({kinds}), the last of them `{}`", last.text)
+            }
             [oldest, .., last] if blame.named().is_empty() => {
                 format!("after {} faults from `{}` to `{}`", suspects.len(), oldest.text, last.text)
             }
@@ -216,6 +221,17 @@ pub(super) fn pattern(line: &str) -> String {
 /// Whether Python prints this line before the frames of a traceback.
 pub(super) fn is_traceback_heading(line: &str) -> bool {
     ["Traceback ", "The above exception ", "During handling of "].iter().any(|start| line.starts_with(start))
+}
+
+/// How many faults of each kind there are, the most frequent first: `9 partition, 2 kill`.
+fn count_kinds(faults: &[&InjectedFault]) -> String {
+    let mut counts = SmallMap::<FaultKind, u64>::new();
+    for fault in faults {
+        *counts.entry(fault.kind).or_default() += 1;
+    }
+    let mut counts: Vec<(FaultKind, u64)> = counts.into_iter().collect();
+    counts.order_by_key(|(_, count)| Reverse(*count));
+    counts.iter().map(|(kind, count)| format!("{count} {kind}")).collect::<Vec<_>>().join(", ")
 }
 
 /// How long a fault lasted, for the middle of a sentence.

@@ -144,7 +144,7 @@ fn execute_all(
         (plan, command, verdict)
     };
     let seeds = runs.iter().map(|run| Seeds::new(run.plan.seed.0, Some(most))).collect();
-    driver.series(seeds, Stop::Never).run(begin, execute, |turn, _, (plan, command, verdict)| {
+    driver.campaign(seeds, Stop::Never).run(begin, execute, |turn, _, (plan, command, verdict)| {
         let planned = &runs[turn.system];
         let name = format!(
             "{}, {}, seed {}",

@@ -204,11 +204,14 @@ impl ColumnSearch<'_> {
             if let Some(expected) = expected { run.expecting(expected).case } else { run.case }
         };
         let mut violations: Vec<(Turn, usize)> = Vec::new();
-        let mut sweeps =
-            driver.series(vec![member.seeds], Stop::AtViolation).run(begin, execute, |turn, sweep, case| {
+        let mut sweeps = driver.campaign(vec![member.seeds], Stop::AtViolation).run(
+            begin,
+            execute,
+            |turn, sweep, case| {
                 violations.extend((case.status == Status::Invalid).then_some((turn, sweep.cases.len())));
                 sweep.cases.push(case);
-            });
+            },
+        );
         let mut sweep = sweeps.remove(0);
         if let Some((turn, position)) = violations.into_iter().min_by_key(|(turn, _)| turn.seed) {
             let plan = plan_of(turn);
@@ -224,7 +227,7 @@ impl ColumnSearch<'_> {
         let ColumnSearch { member, series, driver } = self;
         let exploration = Exploration {
             runner: self,
-            series: driver.series(vec![member.seeds], Stop::AtViolation),
+            campaign: driver.campaign(vec![member.seeds], Stop::AtViolation),
             capacity: None,
             experience: Experience::default(),
         };

@@ -14,7 +14,7 @@ use rashomon_plan::{Environment, Mode, Plan, Values};
 use rashomon_results::{CommandLine, SearchSpace, Shard, Status, Suite, counted};
 use rashomon_run::{Experience, FinishedRun, RunError, SearchRun, Settings, TimeBudget};
 use rashomon_search::side_by_side;
-use rashomon_search::sweep::{Exploration, MAX_CLUSTERS, PlanRunner, Series, Stop, Sweep, Turn, seed_name};
+use rashomon_search::sweep::{Campaign, Exploration, MAX_CLUSTERS, PlanRunner, Stop, Sweep, Turn, seed_name};
 
 use self::shares::{Excess, Shares, delete_runs};
 use crate::driver::Driver;
@@ -189,7 +189,8 @@ pub(crate) fn run(arguments: &ExploreArguments) -> Result<Exit, CommandError> {
             return (part.suite, part.results);
         }
         let explore = explore(system, driver.clone());
-        explore.conclude(explore.series().close(Sweep::default(), members[system].seeds), Results::default())
+        explore
+            .conclude(explore.campaign().close(Sweep::default(), members[system].seeds), Results::default())
     });
     let (parts, results) = parts.unzip();
     let suite = selection.join(parts, &driver);
@@ -240,9 +241,9 @@ impl Explore<'_> {
         &self.selection.members[self.system]
     }
 
-    fn series(&self) -> Series<'_> {
+    fn campaign(&self) -> Campaign<'_> {
         let stop = if self.arguments.keep_going { Stop::Never } else { Stop::AtViolation };
-        self.driver.series(vec![self.member().seeds], stop)
+        self.driver.campaign(vec![self.member().seeds], stop)
     }
 
     fn name(&self, plan: &Plan) -> String {
@@ -291,7 +292,7 @@ impl Explore<'_> {
         self.view.list_roles(first);
         let search = Exploration {
             runner: self,
-            series: self.series(),
+            campaign: self.campaign(),
             capacity: is_adaptive.then(Mutex::default),
             experience: self.experience.clone(),
         };

@@ -222,7 +222,7 @@ fn run_seeds(
     };
     let stop = if arguments.keep_going { Stop::Never } else { Stop::AtFailure };
     let sweeps = with_alarm(driver.shared.budget.left_before_report(), &is_late, || {
-        driver.series(selection.seeds(), stop).run(begin, execute, record)
+        driver.campaign(selection.seeds(), stop).run(begin, execute, record)
     });
     view.finish();
     sweeps.into_iter().zip(results).collect()

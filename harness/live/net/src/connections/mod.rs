@@ -7,8 +7,8 @@
 //! # Invariants
 //!
 //! - The tracker has no clock, socket or thread.
-//! - The tracker changes no packet, and the packets that it creates have no data. So the bytes that arrive on
-//!   a connection are always a prefix of the bytes that were sent.
+//! - The only data in a packet that the tracker creates is the start of a held message. So the bytes that
+//!   arrive on a connection are always a prefix of the bytes that were sent.
 //! - Its memory is bounded. The packets of a connection that it has evicted pass untouched.
 //! - No fault hits a connection of the built-in clients, which are not under test.
 
@@ -74,6 +74,15 @@ pub(crate) struct Outgoing {
     pub(crate) route: Route,
 }
 
+/// What the tracker knows of the message in a packet that has just passed.
+#[derive(Debug, Default)]
+pub(crate) struct Passed {
+    /// The class of the message, if it begins in this packet.
+    pub(crate) class: Option<Arc<MessagePoint>>,
+    /// The label for the trace.
+    pub(crate) label: Option<Label>,
+}
+
 /// A message that is held, with the later packets of its connection.
 #[derive(Debug)]
 struct Queue {
@@ -104,8 +113,7 @@ pub struct Tracker {
     pub(crate) reached: Option<(NodeId, MessagePoint)>,
     /// The packets that the forwarding thread must send next, in order.
     pub(crate) outbox: Vec<Outgoing>,
-    /// The label of the message in the packet that has just passed, for the trace.
-    pub(crate) passed: Option<Label>,
+    pub(crate) passed: Passed,
     /// What faults have done to messages. The caller moves these events to the trace.
     pub(crate) events: Vec<TraceEvent>,
 }
@@ -123,7 +131,7 @@ impl Tracker {
             queues: SmallMap::new(),
             reached: None,
             outbox: Vec::new(),
-            passed: None,
+            passed: Passed::default(),
             events: Vec::new(),
         }
     }
@@ -230,8 +238,13 @@ impl Tracker {
                     && (is_usual || *kind != FaultKind::Blackhole && !connection.exchange.alternates())
             });
             let fault = fault.map(|(id, (kind, _))| (*id, *kind));
-            let stopped =
-                if takes_faults && fault.is_none() { reach(&mut self.armed, call, &class) } else { None };
+            let stopped = if takes_faults && fault.is_none() {
+                let turn = self.armed.reach_turn(now, link.from, &class);
+                turn.map(|node| (node, MessagePoint::clone(&class)))
+                    .or_else(|| reach(&mut self.armed, call, &class))
+            } else {
+                None
+            };
             if fault.is_some() || stopped.is_some() {
                 let id = fault.map(|(id, _)| id);
                 connection.enter(State::Held(id));
@@ -249,13 +262,14 @@ impl Tracker {
         }
         // The built-in clients record their requests themselves.
         if connection.is_next(segment) && self.classes.takes_faults(call) {
-            self.passed = match frames {
+            self.passed.label = match frames {
                 Some(frames) => labels::of_frames(side, frames),
                 None => connection.labels.next(side, segment, begun.as_deref(), is_prompted),
             };
         } else if matches!(segment.control, Control::Fin | Control::Reset) {
-            self.passed = connection.labels.close(side);
+            self.passed.label = connection.labels.close(side);
         }
+        self.passed.class = begun;
         connection.pass(now, segment);
         Some(Route::Forward)
     }
@@ -286,7 +300,7 @@ impl Tracker {
     /// Replaces the breakpoints, and releases a message that no fault has claimed.
     pub fn set_breakpoints(&mut self, now: Time, breakpoints: &[Breakpoint]) {
         self.end_hold(now, None, State::Open);
-        self.armed = ArmedPoints::new(breakpoints);
+        self.armed.replace(breakpoints);
     }
 
     /// Makes the message that a breakpoint holds the target of the fault `id`.
@@ -318,12 +332,31 @@ impl Tracker {
             return self.end_hold(now, Some(id), State::Finishing);
         }
         self.events.push(intercepted(now, *link, id, class, CallEvent::Hit));
+        if matches!(kind, FaultKind::Reset | FaultKind::Blackhole) {
+            self.pass_start_of_message(now, id);
+        }
         match kind {
             FaultKind::Stall => {}
             FaultKind::Blackhole => self.end_hold(now, Some(id), State::Blackholed(id)),
             // A kill also resets the connection. Otherwise the sender's kernel would retransmit the held
             // message.
             _ => self.end_hold(now, Some(id), State::Reset),
+        }
+    }
+
+    /// For every other fault, lets a part of its message through, so that the connection breaks inside the
+    /// message. The id of the fault decides how much, so a replay does the same.
+    fn pass_start_of_message(&mut self, now: Time, id: FaultId) {
+        let eighths = [0, 4, 0, 7][id.0 as usize % 4];
+        let Queue { key, link, packets, .. } = &self.queues[&Some(id)];
+        if let Some(connection) =
+            self.connections.get_mut(key).filter(|own| own.state == State::Held(Some(id)))
+            && let Some(first) = Segment::of(&packets[0].1)
+            && let Some([start, _]) = first.split(first.data.len() * eighths / 8)
+            && !start.data.is_empty()
+        {
+            connection.pass(now, &start);
+            self.outbox.push(Outgoing { link: *link, packet: start.to_packet(), route: Route::Forward });
         }
     }
 

@@ -83,7 +83,7 @@ impl Pair {
 
     fn arm(&mut self, point: serde_json::Value) {
         let points = vec![serde_json::from_value(point).unwrap()];
-        self.tracker.set_breakpoints(self.now, &[Breakpoint { nodes: NODES.into(), points }]);
+        self.tracker.set_breakpoints(self.now, &[Breakpoint::new(NODES.into(), points)]);
     }
 
     /// Whether the last packet that each end has received is a reset.
@@ -98,7 +98,7 @@ impl Pair {
 fn a_breakpoint_holds_its_message_and_a_crash_resets_both_ends_in_its_place() {
     let mut pair = Pair::new();
     let points = vec![serde_json::from_value(json!({"to": "bank", "reply-to": "cha*", "skip": 1})).unwrap()];
-    pair.tracker.set_breakpoints(pair.now, &[Breakpoint { nodes: NODES.into(), points }]);
+    pair.tracker.set_breakpoints(pair.now, &[Breakpoint::new(NODES.into(), points)]);
     pair.call("charge 1\n");
     pair.call("refund 1\n");
     assert_eq!(pair.tracker.reached, None);
@@ -277,7 +277,7 @@ proptest! {
                 }
                 6 => pair.tracker.power_off(pair.now, NODES[side]),
                 7..10 => _ = pair.tracker.heal(pair.now, FaultId(data.len() as u32 % (id.0 + 1))),
-                10..12 => pair.tracker.set_breakpoints(pair.now, &[Breakpoint { nodes: NODES.into(), points: points.to_vec() }]),
+                10..12 => pair.tracker.set_breakpoints(pair.now, &[Breakpoint::new(NODES.into(), points.to_vec())]),
                 _ => {
                     pair.send(side, Control::Push, &data);
                     sent[1 - side].extend(data);

@@ -13,9 +13,9 @@ use rashomon_process::notice::Notice;
 use rashomon_process::poller::Poller;
 use rashomon_process::trace::Label;
 
-use super::Shared;
 use super::delays::Delays;
-use crate::connections::{self, Outgoing, Route};
+use super::{Shared, pieces};
+use crate::connections::{self, Outgoing, Passed, Route};
 use crate::packet::Packet;
 use crate::pcap::{self, PacketLog};
 use crate::pipes;
@@ -94,32 +94,32 @@ impl<P: Ports> Forwarder<P> {
             };
             let message = &buffer[..count];
             let now = self.clock.now();
-            let (route, label, outbox) = self.track(now, link, message);
+            let (route, seen, outbox) = self.track(now, link, message);
             self.send_all(outbox);
             if let Some(route) = route {
-                self.send(now, link, message, route, label);
+                self.send(now, link, message, route, seen);
             }
         }
         self.poller.again(port as u64);
         Ok(())
     }
 
-    /// Asks the trap or the connection tracker where a packet goes. Also returns the label of its message,
-    /// and the packets that must be sent before it.
-    fn track(&self, now: Time, link: Link, packet: &[u8]) -> (Option<Route>, Option<Label>, Vec<Outgoing>) {
+    /// Asks the trap or the connection tracker where a packet goes. Also returns what the tracker knows
+    /// of its message, and the packets that must be sent before it.
+    fn track(&self, now: Time, link: Link, packet: &[u8]) -> (Option<Route>, Passed, Vec<Outgoing>) {
         if let Some(mut trap) = self.shared.trap() {
             let notices = &self.shared.notices;
             let route = match (P::datagram(packet), self.ports.incarnation(link.from)) {
-                (Some(datagram), _) => trap.route_frame(link, packet, datagram, notices),
+                (Some(datagram), _) => trap.route_frame(now, link, packet, datagram, notices),
                 (None, Some(incarnation)) => {
-                    trap.route(link, packet, incarnation, || pipes::label(packet).kind, notices)
+                    trap.route(now, link, packet, incarnation, || pipes::kind(packet), notices)
                 }
                 (None, None) => Some(Route::Forward),
             };
-            return (route, None, std::mem::take(&mut trap.outbox));
+            return (route, Passed::default(), std::mem::take(&mut trap.outbox));
         }
         let Some(mut tracker) = self.shared.tracker() else {
-            return (Some(Route::Forward), None, Vec::new());
+            return (Some(Route::Forward), Passed::default(), Vec::new());
         };
         let route = tracker.route(now, link, packet);
         tracker.events.drain(..).for_each(|event| self.shared.tracer.record(event));
@@ -134,19 +134,23 @@ impl<P: Ports> Forwarder<P> {
         {
             tracker.set_breakpoints(now, &[]);
         }
-        (route, tracker.passed.take(), std::mem::take(&mut tracker.outbox))
+        (route, std::mem::take(&mut tracker.passed), std::mem::take(&mut tracker.outbox))
     }
 
     fn send_all(&mut self, outbox: Vec<Outgoing>) {
         for Outgoing { link, packet, route } in outbox {
-            self.send(self.clock.now(), link, &packet, route, None);
+            self.send(self.clock.now(), link, &packet, route, Passed::default());
         }
     }
 
     /// Asks the switch about a message, records its fate, and passes it on.
-    fn send(&mut self, now: Time, link: Link, message: &[u8], route: Route, label: Option<Label>) {
+    fn send(&mut self, now: Time, link: Link, message: &[u8], route: Route, passed: Passed) {
         let mut fate = match route {
-            Route::Forward => self.shared.switch().route(now, link, message.len()),
+            Route::Forward => {
+                let needs_name = self.shared.switch().needs_names();
+                let name = if needs_name { self.name(message, &passed) } else { None };
+                self.shared.switch().route_named(now, link, message.len(), name.as_deref())
+            }
             Route::Drop => self.shared.switch().discard(link, message.len()),
             // An error is harmless: the node's socket retransmits, and then gets another reset.
             Route::Local => {
@@ -156,7 +160,7 @@ impl<P: Ports> Forwarder<P> {
         };
         let latency = self.ports.latency(link, fate.sequence);
         fate.deliveries.iter_mut().for_each(|delivery| delivery.at = delivery.at + latency);
-        self.trace(now, link, message, &fate, label);
+        self.trace(now, link, message, &fate, passed.label);
         if let Some(packets) = &self.packets {
             packets.packet(now, link.from, message, &pcap::comment(now, &fate));
         }
@@ -173,8 +177,27 @@ impl<P: Ports> Forwarder<P> {
         {
             presence.message_arrives();
         }
+        if !P::HAS_LINES
+            && let Some(pieces) = pieces::split(now, &fate, message)
+        {
+            for (delivery, piece) in pieces {
+                self.schedule(link, fate.sequence, delivery, &piece, now);
+            }
+            return;
+        }
         for delivery in fate.deliveries.iter().filter(|delivery| !P::HAS_LINES || delivery.flip.is_none()) {
             self.schedule(link, fate.sequence, *delivery, message, now);
+        }
+    }
+
+    /// The name of the message that begins in a packet, as in its message point.
+    fn name(&self, packet: &[u8], passed: &Passed) -> Option<String> {
+        if P::HAS_LINES {
+            return Some(pipes::kind(packet));
+        }
+        match self.shared.trap() {
+            Some(trap) => P::datagram(packet).map(|datagram| trap.kind_of_frame(datagram)),
+            None => passed.class.as_ref().map(|class| class.name.clone()),
         }
     }
 

@@ -11,6 +11,7 @@ mod connect;
 pub(crate) mod delays;
 mod drops;
 mod forward;
+mod pieces;
 mod trap;
 
 use std::collections::BTreeSet;
@@ -324,6 +325,11 @@ impl Fabric {
     /// The addresses at which the programs of a machine listen. Empty unless it has a network of its own.
     pub fn listeners(&self, machine: NodeId) -> io::Result<Vec<SocketAddr>> {
         self.counters.get(&machine).map_or(Ok(Vec::new()), KernelCounters::listeners)
+    }
+
+    /// How many messages were sent on each link so far.
+    pub fn sent(&self) -> Vec<(Link, u64)> {
+        self.shared.switch().counts().into_iter().map(|(link, counts)| (link, counts.sent)).collect()
     }
 
     /// Whether no fault affects any link.

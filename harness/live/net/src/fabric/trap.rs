@@ -24,21 +24,31 @@ impl FrameTrap {
         FrameTrap { system, trap: MessageTrap::new(roles), outbox: Vec::new() }
     }
 
+    /// Counts all messages from now on.
+    pub fn count_messages(&mut self) {
+        self.trap.count_messages();
+    }
+
+    /// The kind of the message in a datagram of a reference system.
+    pub(super) fn kind_of_frame(&self, datagram: &[u8]) -> String {
+        kind_of_frame(self.system, datagram)
+    }
+
     /// Like [`FrameTrap::route`], for a packet with a datagram of a reference system.
     pub(super) fn route_frame(
         &mut self,
+        now: Time,
         link: Link,
         packet: &[u8],
         datagram: &[u8],
         notices: &Notices,
     ) -> Option<Route> {
-        let Some(system) = self.system.filter(|_| !self.trap.is_idle()) else { return Some(Route::Forward) };
+        let system = self.system;
+        if system.is_none() || self.trap.is_idle() {
+            return Some(Route::Forward);
+        }
         let Ok(header) = frame::decode(datagram) else { return Some(Route::Forward) };
-        let kind = || {
-            let message = (system.messages.decode)(frame::payload(datagram));
-            message.as_ref().map_or_default(system.message_kind)
-        };
-        self.route(link, packet, header.incarnation, kind, notices)
+        self.route(now, link, packet, header.incarnation, || kind_of_frame(system, datagram), notices)
     }
 
     /// Decides where a message from this `incarnation` of its sender goes; `None` if the trap holds it. The
@@ -46,13 +56,14 @@ impl FrameTrap {
     /// removed.
     pub(super) fn route(
         &mut self,
+        now: Time,
         link: Link,
         packet: &[u8],
         incarnation: u32,
         kind: impl FnOnce() -> String,
         notices: &Notices,
     ) -> Option<Route> {
-        match self.trap.route(link, incarnation, kind, || packet.to_vec()) {
+        match self.trap.route(now, link, incarnation, kind, || packet.to_vec()) {
             Passage::Pass => Some(Route::Forward),
             Passage::Drop => Some(Route::Drop),
             Passage::Held => None,
@@ -89,4 +100,9 @@ impl FrameTrap {
     fn send(&mut self, packets: Vec<(Link, Vec<u8>)>, route: Route) {
         self.outbox.extend(packets.into_iter().map(|(link, packet)| Outgoing { link, packet, route }));
     }
+}
+
+fn kind_of_frame(system: Option<AnySystem>, datagram: &[u8]) -> String {
+    let Some(system) = system else { return String::new() };
+    (system.messages.decode)(frame::payload(datagram)).as_ref().map_or_default(system.message_kind)
 }

@@ -69,11 +69,20 @@ pub(crate) fn label(line: &[u8]) -> Label {
     // Cutting the text first could cut a secret in two.
     let body = secrets::redact(message.body.get());
     Label {
-        kind: format!("{:.60}", secrets::redact(kind.as_str().unwrap_or_default())),
+        kind: shown_type(&kind),
         reply: !in_reply_to.is_null(),
         text: format!("{body:.MAX_TRACED$}"),
         ..Label::default()
     }
+}
+
+/// The kind in the [`label`] of a message.
+pub(crate) fn kind(line: &[u8]) -> String {
+    Message::parse(line).map_or_default(|message| shown_type(&message.header().kind))
+}
+
+fn shown_type(kind: &Value) -> String {
+    format!("{:.60}", secrets::redact(kind.as_str().unwrap_or_default()))
 }
 
 /// Writes a message as a line.

@@ -32,7 +32,7 @@ use rashomon_process::notice::Notices;
 use calls::Call;
 pub use calls::PendingReply;
 use exchange::Exchange;
-pub(crate) use message::label;
+pub(crate) use message::{kind, label};
 use process::Process;
 
 /// How the network behaves without a fault.

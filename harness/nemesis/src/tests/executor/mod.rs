@@ -1,5 +1,6 @@
 //! Tests of the executor, which run lists of steps against a scripted system.
 
+mod episodes;
 mod points;
 mod reactions;
 mod steps;
@@ -17,8 +18,12 @@ use crate::{Timeouts, TrialState, Write};
 
 /// The millisecond at which the first trial begins.
 const START: u64 = 100_000;
-const TIMEOUTS: Timeouts =
-    Timeouts { run: Duration::ZERO, recovery: Duration::from_secs(18), request: Duration::from_secs(1) };
+const TIMEOUTS: Timeouts = Timeouts {
+    run: Duration::ZERO,
+    recovery: Duration::from_secs(18),
+    request: Duration::from_secs(1),
+    longest_wait: Duration::MAX,
+};
 
 /// An executor between two trials, and the system that it sees.
 struct Bench {

@@ -182,7 +182,7 @@ fn only_a_wait_for_more_than_2000_writes_needs_a_higher_rate() {
     for (count, expected) in [(2000, false), (2001, true)] {
         let mut bench = Bench::new(5);
         bench.run_with(&[Step::Writes { count, limit: Duration::from_secs(1) }], |bench, _| {
-            assert_eq!(bench.executor.needs_many_writes(), expected);
+            assert_eq!(bench.executor.demand() == crate::Demand::ManyWrites, expected);
         });
     }
 }

@@ -42,6 +42,10 @@ pub(crate) enum Situation {
     /// It needs the usual mix, for the baseline, a recovery or its final checks.
     Measuring,
     UnderFault,
+    /// Under the faults of an episode, which needs an even load.
+    InEpisode,
+    /// A trial needs a store without keys.
+    Emptying,
     Healthy,
 }
 
@@ -110,6 +114,14 @@ impl<'a> Mixer<'a> {
         !self.current.is_empty()
     }
 
+    /// Whether a replay is at a time at which its run has deleted all keys.
+    pub(crate) fn repeats_emptying(&self, now: Time) -> bool {
+        let mut recorded = self.plan.mixes.recorded.iter().flatten().filter(|span| span.mix.is_emptying());
+        self.start
+            .is_some_and(|start| recorded.any(|span| (start + span.at..start + span.until).contains(&now)))
+            && self.plan.can_empty_store()
+    }
+
     /// Chooses the mix from `now` on. Returns all its values if it has changed.
     pub(super) fn update(&mut self, now: Time, situation: Situation) -> Option<Mix> {
         let start = self.start?;
@@ -119,6 +131,8 @@ impl<'a> Mixer<'a> {
         }
         let mix = match (situation, self.round.mix) {
             (Situation::Measuring, _) => Mix::default(),
+            (Situation::Emptying, _) => Mix::emptying(),
+            (Situation::InEpisode, mix) => mix.without(MixOption::Arrivals),
             // A short fault could pass unnoticed between two bursts.
             (Situation::UnderFault, mix) if mix.arrivals() == Arrivals::Bursts => {
                 mix.without(MixOption::Arrivals)
@@ -148,6 +162,7 @@ impl<'a> Mixer<'a> {
         };
         match recorded.iter().find(|next| now < start + next.until) {
             Some(next) if now < start + next.at => Round { until: start + next.at, ..Round::default() },
+            Some(next) if next.mix.is_emptying() => Round { until: start + next.until, ..Round::default() },
             Some(next) => {
                 // What the user has set for this run wins over the recording.
                 let mix = self.plan.mix.values().fold(next.mix, |mix, (option, _)| mix.without(option));

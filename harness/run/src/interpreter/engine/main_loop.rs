@@ -9,7 +9,7 @@ use rashomon_core::generator::{Invocation, Next};
 use rashomon_core::{
     Anomaly, AnyProbe, Class, Deadline, Event as WorldEvent, Fallback, NodeId, ProbeKind, ProcessExit, Time,
 };
-use rashomon_nemesis::{Observation, TrialState};
+use rashomon_nemesis::{Demand, Observation, TrialState};
 use rashomon_results::Ended;
 use rashomon_verdict::{DeadlineKind, Failure, Incident, RECOVERY_CHECK, Symptom, starvation};
 
@@ -116,10 +116,15 @@ impl Interpreter<'_> {
 
     fn update_mix(&mut self) {
         let now = self.world.now();
+        let demand = if self.faults.is_stopped() { Demand::Usual } else { self.faults.scheduler.demand() };
         let situation = match self.faults.quiet_since() {
+            _ if demand == Demand::EmptyStore || self.clients.mixer.repeats_emptying(now) => {
+                Situation::Emptying
+            }
             _ if !self.recovery.allows_other_mix(now, &self.baseline) => Situation::Measuring,
             // A mix may have too few of the requests that depend on the service.
             None if self.services.has_unnoticed_outage(self.faults.injected()) => Situation::Measuring,
+            None if demand == Demand::EvenLoad => Situation::InEpisode,
             None => Situation::UnderFault,
             Some(_) => Situation::Healthy,
         };

@@ -18,6 +18,7 @@ mod tests;
 
 use std::sync::atomic::AtomicBool;
 use std::sync::mpsc::Receiver;
+use std::time::Duration;
 
 use rashomon_core::{AnyProbe, FaultKind, Invariant, NodeId, Roles, Time, World};
 use rashomon_nemesis::{FaultCommand, FaultScheduler, Timeouts};
@@ -112,6 +113,11 @@ impl<'a> Interpreter<'a> {
                 plan.system.recovery.timeout
             },
             request: world.call_limit(),
+            longest_wait: if options.search.is_some() {
+                options.budget.longest_wait()
+            } else {
+                Duration::MAX
+            },
         };
         let clock = world.active_clock();
         let scheduler =

@@ -3,14 +3,14 @@
 use std::time::Duration;
 
 use rashomon_core::{Disruption, Fault, Time};
-use rashomon_nemesis::{FaultCommand, Observation, TrialState};
-use rashomon_plan::Nemesis;
+use rashomon_nemesis::{Demand, FaultCommand, Observation, TrialState};
+use rashomon_plan::{Nemesis, Random};
 use rashomon_results::measurement::Recovery;
 use rashomon_verdict::Incident;
 use rashomon_verdict::trials::TrialSpan;
 
 use super::Interpreter;
-use crate::budget::{SHORTEST_TRIAL, final_waits};
+use crate::budget::{SHORTEST_TRIAL, final_waits, fixed_length};
 use crate::interpreter::capabilities::{connection_attempts, delivered, opened_connections};
 use crate::interpreter::pacing::{FinalWork, Pace};
 use crate::interpreter::{Fallible, Watcher, health};
@@ -38,7 +38,7 @@ impl Interpreter<'_> {
             Nemesis::Random(_) => self.inspection().is_none(),
             Nemesis::Recorded(_) => false,
         };
-        let needed_writes = self.faults.scheduler.needs_many_writes();
+        let needed_writes = self.faults.scheduler.demand() == Demand::ManyWrites;
         for mut command in self.faults.due(now, self.world) {
             if includes_paused
                 && let FaultCommand::Inject { fault, disruption, .. } = &mut command
@@ -56,7 +56,7 @@ impl Interpreter<'_> {
             }
         }
         if needed_writes {
-            self.clients.adapt_rate(self.faults.scheduler.needs_many_writes());
+            self.clients.adapt_rate(self.faults.scheduler.demand() == Demand::ManyWrites);
         }
         self.record_new_trial(now);
         self.faults.membership.act(self.world);
@@ -77,11 +77,15 @@ impl Interpreter<'_> {
         }
     }
 
-    /// Passes the calls between roles to the adaptive nemesis.
+    /// Passes what only the adaptive nemesis needs to it, such as the calls between roles.
     fn inform_nemesis(&mut self, now: Time) {
         if !self.plan.has_clients() {
             // Only `verify` shows whether the system serves, and that runs at the recovery check.
             self.faults.scheduler.observe(now, Observation::Progress(now));
+        }
+        if self.plan.can_empty_store() {
+            let is_empty = self.clients.workload().has_emptied_store();
+            self.faults.scheduler.observe(now, Observation::StoreIsEmpty(is_empty));
         }
         if self.faults.scheduler.is(TrialState::Idle) {
             let calls = self.services.calls(&opened_connections(self.world));
@@ -145,8 +149,11 @@ impl Interpreter<'_> {
     pub(super) fn pace_trials(&mut self) {
         let work = self.final_work();
         let now = self.now();
-        self.pacing.share_injections(self.faults.injected());
-        match self.pacing.pace(now, self.main_phase.start(), &work) {
+        let injected = self.pacing.share_injections(self.faults.injected());
+        let named = self.plan.nemesis.random().map_or_default(Random::named_kinds);
+        let may_be_short =
+            fixed_length(self.plan).is_none() && named.iter().all(|kind| injected.contains(kind));
+        match self.pacing.pace(now, self.main_phase.start(), &work, may_be_short) {
             Some(Pace::Continue { time, is_last_run }) => {
                 self.faults.scheduler.observe(now, Observation::TimeLeft(time, is_last_run));
             }

@@ -77,6 +77,11 @@ impl Interpreter<'_> {
         assert_eq!(self.reporter.phase(), Phase::WarmingUp, "the main phase follows the warm-up");
         self.services.end_warm_up();
         self.await_first_service()?;
+        if self.plan.nemesis.has_message_points()
+            && let Ok(breakpoints) = self.world.breakpoints()
+        {
+            breakpoints.count_messages();
+        }
         self.gather_baseline()?;
         self.world.end_warm_up()?;
         let usage = self.prepare_measurement()?;

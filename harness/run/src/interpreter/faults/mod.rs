@@ -301,6 +301,14 @@ impl Faults {
         Cluster { nodes, roles, running: nodes, leader: self.leader(nodes), group_leaders, source: None }
     }
 
+    /// The nodes that the active faults stop or cut off.
+    pub(super) fn unavailable(&self) -> SmallSet<NodeId> {
+        let group_leaders = self.group_leaders();
+        let cluster = self.cluster(&group_leaders);
+        let builtin = self.active.values().filter(|fault| !fault.kind().is_custom());
+        builtin.flat_map(|fault| hit(fault, &cluster)).collect()
+    }
+
     /// The leader that a recording stores with a fault: that of a group which the fault hits, or else the
     /// latest.
     fn leader_for(&self, disruption: &Disruption) -> Option<NodeId> {

@@ -3,7 +3,7 @@
 //! Each role with several nodes has an [`Inference`] of its own, which sees only the writes and the traffic
 //! of that role. Once several roles have a leader, their leaders replace that of the whole system.
 
-use rashomon_core::{FaultId, Link, NodeId, Roles, Time};
+use rashomon_core::{FaultId, Link, NodeId, Roles, SmallSet, Time};
 
 use super::leader::{Evidence, Inference};
 
@@ -65,6 +65,20 @@ impl Inferences {
             inference.observe_traffic(now, own);
         }
         let leader = if is_reliable(&self.whole) { self.whole.observe_traffic(now, delivered) } else { None };
+        self.new_leaders(leader)
+    }
+
+    /// Looks at the messages to the `unavailable` nodes, and returns the new leaders.
+    pub(super) fn observe_attempts(
+        &mut self,
+        unavailable: &SmallSet<NodeId>,
+        mut sent: impl FnMut() -> Vec<(Link, u64)>,
+    ) -> Vec<NodeId> {
+        for (nodes, inference) in &mut self.roles {
+            let own = || sent().into_iter().filter(|(link, _)| nodes.contains(&link.from)).collect();
+            inference.observe_attempts(unavailable, own);
+        }
+        let leader = self.whole.observe_attempts(unavailable, sent);
         self.new_leaders(leader)
     }
 

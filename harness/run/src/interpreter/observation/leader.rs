@@ -2,6 +2,9 @@
 //!
 //! If one node acknowledges all writes, whichever node clients ask first, that node is the leader. Otherwise
 //! the leader is the centre of the traffic between nodes, if there clearly is one.
+//!
+//! With one of three nodes cut off, the other two have the same traffic. The leader is then the one that keeps
+//! sending to the node that cannot answer.
 
 use std::time::Duration;
 
@@ -13,6 +16,8 @@ const STREAK: u32 = 5;
 const INTERVAL: Duration = Duration::from_millis(250);
 /// The minimum number of messages in a sample for a node to count as the centre of the traffic.
 const MESSAGES: u64 = 20;
+/// The minimum number of messages to unavailable nodes that show a leader.
+const ATTEMPTS: u64 = 3;
 
 /// How the leader was inferred.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -45,6 +50,8 @@ pub(super) struct Inference {
     messages: SmallMap<NodeId, u64>,
     centre: Option<NodeId>,
     next_look: Time,
+    /// The unavailable nodes and the count of each link, when the attempts were last judged.
+    attempts: (SmallSet<NodeId>, SmallMap<Link, u64>),
 }
 
 impl Inference {
@@ -122,6 +129,43 @@ impl Inference {
         self.elect(node)
     }
 
+    /// Looks at who sends to the `unavailable` nodes. `sent` includes the messages that were dropped. Returns
+    /// the leader if it changed.
+    pub(super) fn observe_attempts(
+        &mut self,
+        unavailable: &SmallSet<NodeId>,
+        sent: impl FnOnce() -> Vec<(Link, u64)>,
+    ) -> Option<NodeId> {
+        if unavailable.is_empty() || self.evidence != Some(Evidence::Traffic) {
+            self.attempts.0.clear();
+            return None;
+        }
+        let sent: SmallMap<Link, u64> = sent().into_iter().collect();
+        if self.attempts.0 != *unavailable {
+            self.attempts = (unavailable.clone(), sent);
+            return None;
+        }
+        // For each available node, its messages to the unavailable nodes and to the others.
+        let mut recent = SmallMap::<NodeId, (u64, u64)>::new();
+        for (link, count) in sent.iter().filter(|(link, _)| !unavailable.contains(&link.from)) {
+            let count = count.saturating_sub(self.attempts.1.get(link).copied().unwrap_or(0));
+            let (lost, other) = recent.entry(link.from).or_default();
+            *if unavailable.contains(&link.to) { lost } else { other } += count;
+        }
+        let (node, (most, to_others)) = recent.iter().max_by_key(|(_, counts)| **counts)?;
+        if *most < ATTEMPTS {
+            return None;
+        }
+        self.attempts.1 = sent;
+        // A follower also passes requests to the old leader, but it sends nothing to the other followers.
+        let is_clear = recent.iter().all(|(other, (lost, _))| other == node || lost * ATTEMPTS <= *most);
+        if !is_clear || *to_others < *most / 2 {
+            return None;
+        }
+        self.centre = None;
+        self.elect(*node)
+    }
+
     /// The leader, as long as there is evidence for one.
     pub(super) fn leader(&self) -> Option<NodeId> {
         self.evidence.and(self.leader)
@@ -173,6 +217,21 @@ mod tests {
                 None
             );
         }
+    }
+
+    #[test]
+    fn with_one_of_three_nodes_cut_off_the_leader_is_the_node_that_keeps_sending_to_it() {
+        let mut inference =
+            Inference { evidence: Some(Evidence::Traffic), leader: Some(NodeId(1)), ..Inference::default() };
+        let links =
+            [(2, 1), (2, 3), (3, 1), (3, 2)].map(|(from, to)| Link { from: NodeId(from), to: NodeId(to) });
+        let mut look = |counts: [u64; 4]| {
+            inference.observe_attempts(&[NodeId(1)].into(), || links.into_iter().zip(counts).collect())
+        };
+        assert_eq!(look([100, 0, 100, 0]), None);
+        assert_eq!(look([105, 0, 100, 0]), None, "n2 only passes requests on");
+        assert_eq!(look([109, 4, 104, 4]), None, "both are candidates");
+        assert_eq!(look([110, 9, 109, 9]), Some(NodeId(3)));
     }
 
     #[test]

@@ -11,13 +11,14 @@ mod groups;
 
 use std::time::Duration;
 
-use rashomon_core::{AnyProbe, Instrumentation, Invariant, Kind, NodeId, Serves, SmallMap, Time, World};
+use rashomon_core::{AnyProbe, Invariant, Kind, Link, NodeId, Serves, SmallMap, Time, World};
 use rashomon_nemesis::{Observation, Reached};
 use rashomon_plan::Plan;
 use rashomon_results::{Note, NoteKind, counted};
 use rashomon_verdict::Record;
 use rashomon_workloads::Workload;
 
+use super::capabilities::{delivered, sent};
 use super::clients::pool::ClientPool;
 use super::clients::{Completed, mean_interval};
 use super::faults::Faults;
@@ -132,11 +133,13 @@ impl SystemView {
         // Count only traffic within a role. A proxy or a database is the centre of its callers, but not their
         // leader.
         let role = |node| faults.roles.of(node).map(|role| &role.name);
-        let within_roles = || {
-            let delivered = world.instrumentation().map_or_default(Instrumentation::delivered);
-            delivered.into_iter().filter(|(link, _)| role(link.from) == role(link.to)).collect()
+        let within_roles = |counts: Vec<(Link, u64)>| {
+            counts.into_iter().filter(|(link, _)| role(link.from) == role(link.to)).collect()
         };
-        inference.observe_traffic(now, faults.changed == Time::ZERO, within_roles)
+        let mut leaders =
+            inference.observe_traffic(now, faults.changed == Time::ZERO, || within_roles(delivered(world)));
+        leaders.extend(inference.observe_attempts(&faults.unavailable(), || within_roles(sent(world))));
+        leaders
     }
 
     /// Returns the reader threads of `nodes` that are idle and due to read back a write that `writer` has

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use rashomon_core::generator::Mix;
-use rashomon_core::{Fault, NodeId, Point};
+use rashomon_core::{Fault, MessageName, NodeId, Point};
 
 #[derive(Clone, Debug, PartialEq)]
 pub(super) struct Candidate {
@@ -23,6 +23,8 @@ pub(super) struct TimedFault {
     pub(super) fault: Fault,
     /// The point that the fault waits for. `at` and `until` do not include that wait.
     pub(super) point: Option<Point>,
+    /// The only kind of message that the fault affects.
+    pub(super) message: Option<MessageName>,
     /// The id of the fault in the original run.
     pub(super) id: Option<u32>,
     /// The leader of the original run when the fault began.

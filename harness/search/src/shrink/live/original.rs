@@ -113,6 +113,7 @@ impl Original {
                 at,
                 until,
                 point: fault.point,
+                message: fault.disruption.message(),
                 id: if plan.system.kind.is_program() { fault.id } else { None },
                 leader: entries
                     .iter()

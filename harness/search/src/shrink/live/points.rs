@@ -88,7 +88,7 @@ pub(super) fn add(timed: Vec<ScriptStep>, faults: &[TimedFault]) -> Vec<ScriptSt
         if fault.kind().takes_crash_point() {
             crash = Some((steps.len(), *until));
         }
-        steps.push(ScriptStep { id, point: point.clone(), ..step });
+        steps.push(ScriptStep { id, point: point.clone().or(step.point), ..step });
     }
     steps
 }

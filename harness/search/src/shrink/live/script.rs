@@ -3,7 +3,8 @@
 use std::time::Duration;
 
 use rashomon_core::{
-    Cluster, Disruption, Fault, Link, NodeId, Reconfiguration, Roles, Seed, Shape, SmallSet, Target,
+    Cluster, Disruption, Fault, Link, MessageName, NodeId, Reconfiguration, Roles, Seed, Shape, SmallSet,
+    Target,
 };
 use rashomon_plan::{Nemesis, Plan, PlanError, Script, ScriptStep};
 
@@ -71,7 +72,7 @@ impl Layout {
         // The leader that the latest `leader-as` has named, and when the fault of that step ends.
         let mut named_leader = None;
         let mut named_until = Duration::ZERO;
-        for TimedFault { at, until, fault, leader, .. } in faults {
+        for TimedFault { at, until, fault, leader, message, .. } in faults {
             let targets = targets(fault);
             let is_follow_up = *leader == named_leader && *at < named_until
                 || !targets.is_empty()
@@ -96,6 +97,7 @@ impl Layout {
                 leader_as,
                 fault: Some(fault),
                 lasts,
+                point: message.map(MessageName::point),
                 ..ScriptStep::default()
             });
         }

@@ -25,6 +25,9 @@ pub fn sentence(plan: &Plan) -> String {
         };
         let leader = step.leader_as.map_or_default(|name| format!(" ({name} leads)"));
         parts.push(match &step.point {
+            Some(Point::Message(message)) if fault.kind().changes_messages() => {
+                format!("{link}{}{leader} of each `{}` for {} s", action(fault), message.name, seconds(lasts))
+            }
             Some(point @ Point::Message(message))
                 if fault.kind().is_connection() || fault.target() == Some(Target::One) =>
             {

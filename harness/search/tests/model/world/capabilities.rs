@@ -98,6 +98,10 @@ impl Instrumentation for ModelWorld {
         self.cluster.switch.counts().into_iter().map(|(link, counts)| (link, counts.delivered)).collect()
     }
 
+    fn sent(&mut self) -> Vec<(Link, u64)> {
+        self.attempts()
+    }
+
     fn usage(&mut self) -> Usage {
         Usage::default()
     }

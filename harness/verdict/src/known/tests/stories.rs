@@ -52,7 +52,7 @@ fn the_sentence_says_how_the_suspects_relate_to_the_anomaly() {
         (vec![at_message(Kill, 20)], "after `kill` at `PUT`, "),
         (vec![at_message(Kill, 20), at_message(Kill, 22)], "after `kill` at 2 messages, "),
         (vec![fault(Kill, 20, 21), fault(Kill, 22, 23)], "after `kill` and `kill`, "),
-        (many, "after 5 faults from `pause` to `kill`, "),
+        (many, "after 5 faults in 4.0 s (4 pause, 1 kill), the last of them `kill`, "),
     ] {
         let finding =
             Triage { faults: &faults, ..run(&history("")) }.finding_of("own", vec![between("lost", 19, 25)]);

@@ -177,6 +177,10 @@ impl UserTests for FakeWorld {
 }
 
 impl Instrumentation for FakeWorld {
+    fn sent(&mut self) -> Vec<(Link, u64)> {
+        self.delivered()
+    }
+
     fn delivered(&mut self) -> Vec<(Link, u64)> {
         Vec::new()
     }

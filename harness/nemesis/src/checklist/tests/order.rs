@@ -4,7 +4,7 @@ use super::*;
 
 /// The required trials of a run in alphabetical order, each once.
 fn required(plan: &Random, system: System) -> String {
-    let names: BTreeSet<String> = Run::new(plan, system).agenda.remaining().into_iter().collect();
+    let names: BTreeSet<String> = Run::new(plan, system).checklist.remaining().into_iter().collect();
     Vec::from_iter(names).join(", ")
 }
 
@@ -58,7 +58,7 @@ fn a_user_can_select_the_ordinary_trials_and_the_rounds() {
 
 #[test]
 fn the_power_fails_four_times_or_eight_times_for_a_single_node() {
-    let failures = |nodes| Run::new(&test(&[PowerOff]), System::peers(nodes)).agenda.remaining().len();
+    let failures = |nodes| Run::new(&test(&[PowerOff]), System::peers(nodes)).checklist.remaining().len();
     assert_eq!([1, 2].map(failures), [8, 4]);
 }
 
@@ -70,7 +70,7 @@ fn named_kinds_follow_the_first_trial_and_those_that_the_search_has_not_tried_co
         (&["pause"], ["kill", "clock", "pause", "kill all"]),
     ] {
         let mut run = Run::new(&plan, System::peers(3));
-        run.agenda.observe_tries(&tries(tried));
+        run.checklist.observe_tries(&tries(tried));
         assert_eq!(run.take(4), expected);
     }
 }
@@ -79,7 +79,7 @@ fn named_kinds_follow_the_first_trial_and_those_that_the_search_has_not_tried_co
 fn a_kind_without_effect_gets_two_more_trials() {
     let mut run = Run::new(&at_least(0, test(&[Pause])), System::peers(3));
     let names = [(); 4].map(|()| {
-        run.agenda.retry(Pause, &run.crashes);
+        run.checklist.retry(Pause, &run.crashes);
         run.next(0)
     });
     assert_eq!(names, ["pause", "pause", "pause", "end"]);
@@ -89,8 +89,8 @@ fn a_kind_without_effect_gets_two_more_trials() {
 fn a_round_without_effect_is_repeated_only_if_there_are_messages() {
     for (points, expected) in [(vec![], 0), (vec![message("worker", "reply-to", "get")], 1)] {
         let mut run = Run::new(&test(&[Reset]), System::services()).seeing(&points).skip_required();
-        run.agenda.retry(Reset, &run.crashes);
-        assert_eq!(run.agenda.remaining(), vec!["reset at messages"; expected]);
+        run.checklist.retry(Reset, &run.crashes);
+        assert_eq!(run.checklist.remaining(), vec!["reset at messages"; expected]);
     }
 }
 
@@ -98,16 +98,16 @@ fn a_round_without_effect_is_repeated_only_if_there_are_messages() {
 fn a_trial_that_needs_a_longer_wait_is_queued_once_behind_the_others() {
     let mut run = Run::new(&test(&[Kill]), System::peers(3));
     run.next(0);
-    run.agenda.repeat_last();
-    run.agenda.repeat_last();
-    assert_eq!(run.agenda.remaining(), ["kill all", "kill"]);
+    run.checklist.repeat_last();
+    run.checklist.repeat_last();
+    assert_eq!(run.checklist.remaining(), ["kill all", "kill"]);
 }
 
 #[test]
 fn the_trials_before_the_quiet_minute_stay_although_another_run_has_begun_them() {
     let mut run = Run::new(&search(&[Kill, Pause]), System::services());
     assert_eq!(run.next(0), "kill app");
-    run.agenda.observe_tries(&tries(&["pause app", "kill worker"]));
+    run.checklist.observe_tries(&tries(&["pause app", "kill worker"]));
     assert_eq!(run.take(4), ["pause app", "long kill app", "quiet minute", "pause worker"]);
 }
 
@@ -115,18 +115,18 @@ fn the_trials_before_the_quiet_minute_stay_although_another_run_has_begun_them()
 fn a_partition_within_a_group_is_dropped_if_another_run_has_begun_it() {
     let mut run = Run::new(&test(&[Partition]), System::groups());
     run.next(0);
-    assert_eq!(count(&run.agenda.remaining(), "within"), 1);
-    run.agenda.observe_tries(&tries(&["partition within a", "partition within b"]));
-    assert_eq!(count(&run.agenda.remaining(), "within"), 0);
+    assert_eq!(count(&run.checklist.remaining(), "within"), 1);
+    run.checklist.observe_tries(&tries(&["partition within a", "partition within b"]));
+    assert_eq!(count(&run.checklist.remaining(), "within"), 0);
 }
 
 #[test]
 fn counts_that_a_run_already_knows_drop_none_of_its_trials() {
     let plan = after(&["power-off all of app"], test(&[PowerOff]));
     let mut run = Run::new(&plan, System::services());
-    let before = run.agenda.remaining();
-    run.agenda.observe_tries(&plan.learned.trials);
-    assert_eq!(run.agenda.remaining(), before);
+    let before = run.checklist.remaining();
+    run.checklist.observe_tries(&plan.learned.trials);
+    assert_eq!(run.checklist.remaining(), before);
 }
 
 #[test]
@@ -137,33 +137,38 @@ fn the_role_with_the_most_dependents_has_its_long_outage_before_the_quiet_minute
 }
 
 #[test]
-fn a_replicated_system_has_no_quiet_minute_before_its_first_storm() {
+fn a_replicated_system_has_no_quiet_minute_before_its_first_episode() {
     let system = System::of(&[role("app", 3), role("worker", 1)]).calling(&[("worker", "app")]);
     let quiet = |tried, system| count(&Run::new(&after(tried, search(&[Pause])), system).take(10), "quiet");
     assert_eq!(quiet(&[], system.clone().led_by(1)), 0);
-    assert_eq!(quiet(&["storm"], system.clone().led_by(1)), 1);
+    assert_eq!(quiet(&["churn"], system.clone().led_by(1)), 1);
     assert_eq!(quiet(&[], system), 1);
 }
 
 #[test]
-fn a_search_has_storms_if_its_nodes_talk_and_ends_after_a_few_further_trials() {
+fn a_search_ends_after_a_few_further_trials() {
     let plan = &at_least(0, search(&[Pause]));
-    let mut talking = Run::new(plan, System::peers(3));
-    assert_eq!(talking.take(7), ["pause", "storm", "storm", "storm", "mixed", "storm", "end"]);
     assert_eq!(Run::new(plan, System::peers(1)).take(5), ["pause", "mixed", "mixed", "mixed", "end"]);
-    let mut silent = Run::new(plan, System::peers(3));
-    silent.agenda.silence.nodes.extend(&silent.system.nodes);
-    assert_eq!(silent.take(5).last().unwrap(), "end");
 }
 
 #[test]
-fn each_storm_is_followed_by_crash_points() {
-    let plan = with_crash_points(search(&[Kill]));
-    let names = Run::new(&plan, System::peers(3)).seeing(&[file("write log")]).take(9);
-    assert_eq!(
-        names.join(", "),
-        "kill, storm, crash points, crash during catch-up, storm, crash points, storm, crash points, kill all"
-    );
+fn each_episode_is_followed_by_crash_points() {
+    let plan = after(&["churn", "swarm"], with_crash_points(search(&[Kill])));
+    let names = Run::new(&plan, System::peers(3)).seeing(&[file("write log")]).take(3);
+    assert_eq!(names, ["crash points", "crash points", "kill"]);
+}
+
+#[test]
+fn a_search_empties_a_store_once_for_each_action_and_holds_threads_during_it() {
+    let first = |tried| {
+        let mut run = Run::new(&after(tried, search(&[Kill, Preempt, compact()])), System::peers(1));
+        run.checklist.can_empty_store = true;
+        run.take(14)
+    };
+    let names = first(&[]);
+    assert_eq!(names[..2], ["restart when empty", "compact when empty"]);
+    assert!(names.windows(2).any(|pair| pair == ["preempt during compact", "preempt"]), "{names:?}");
+    assert_eq!(count(&first(&["restart when empty", "compact when empty"]), "empty"), 0);
 }
 
 #[test]
@@ -171,17 +176,8 @@ fn further_trials_repeat_those_of_services_and_cut_callers_from_callees() {
     assert_eq!(
         further(&test(&[Kill, Partition]), System::services()),
         "kill all of worker, kill app, kill worker, long kill app, mixed, partition app, partition worker, \
-         partition worker | app, storm"
+         partition worker | app"
     );
-}
-
-#[test]
-fn a_test_has_storms_only_with_a_time_limit_and_several_targets_of_one_role() {
-    let spared = System::of(&[role("app", 1), RoleInfo { faults: false, ..role("store", 2) }]);
-    assert_eq!(further(&test(&[Pause]), System::peers(2)), "mixed, storm");
-    assert_eq!(further(&at_least(15, test(&[Pause])), System::peers(2)), "mixed");
-    assert_eq!(further(&test(&[Pause]), System::peers(1)), "mixed");
-    assert_eq!(further(&test(&[Pause]), spared), "mixed, pause app");
 }
 
 #[test]

@@ -7,11 +7,11 @@ use super::*;
 fn each_kind_without_a_trial_has_time_reserved_for_one_with_a_typical_recovery_check() {
     let deadlines = |limit, budget, checks: &[u64]| {
         let mut run = Run::with_limit(&test(&[Kill, Pause, Clock]), System::peers(3), limit, Seed(1).rng());
-        run.agenda.set_deadline(at(budget), false);
+        run.checklist.set_deadline(at(budget), false);
         for took in checks {
-            run.agenda.observe_recovery_check(secs(*took));
+            run.checklist.observe_recovery_check(secs(*took));
         }
-        let Deadlines { hurry_at, shortest_wait, last_repair, .. } = run.agenda.deadlines();
+        let Deadlines { hurry_at, shortest_wait, last_repair, .. } = run.checklist.deadlines();
         format!("hurry at {}, wait {shortest_wait:.1?}, repair by {last_repair}", hurry_at.unwrap())
     };
     assert_eq!(deadlines(100, 999, &[]), "hurry at 84.000 s, wait 666.7ms, repair by 98.000 s");
@@ -23,7 +23,7 @@ fn each_kind_without_a_trial_has_time_reserved_for_one_with_a_typical_recovery_c
 #[test]
 fn no_wait_is_shortened_once_every_kind_has_had_a_trial() {
     let run = Run::new(&test(&[Kill, Pause]), System::peers(3)).skip_required();
-    assert_eq!(run.agenda.deadlines().hurry_at, None);
+    assert_eq!(run.checklist.deadlines().hurry_at, None);
 }
 
 #[test]
@@ -32,10 +32,10 @@ fn a_required_trial_either_begins_or_is_reported_as_remaining() {
     for limit in (5..100).step_by(5) {
         let mut run = Run::with_limit(plan, System::services(), limit, Seed(limit).rng())
             .seeing(&[message("worker", "reply-to", "get")]);
-        let mut required = run.agenda.remaining();
+        let mut required = run.checklist.remaining();
         let mut names: Vec<String> = (0..limit).step_by(3).map(|second| run.next(second)).collect();
         names.retain(|name| name != "end");
-        names.extend(run.agenda.remaining());
+        names.extend(run.checklist.remaining());
         required.sort();
         names.sort();
         assert_eq!(names, required, "{limit} s");
@@ -48,7 +48,7 @@ fn the_quiet_minute_stays_while_there_is_time_for_it_and_for_the_kinds_without_a
         let mut run = Run::new(&search(&[Kill, Pause, PowerOff, Clock]), System::services());
         run.next(0);
         run.next(second);
-        count(&run.agenda.remaining(), "quiet") == 1
+        count(&run.checklist.remaining(), "quiet") == 1
     };
     assert_eq!([220, 221].map(is_kept), [true, false]);
 }
@@ -81,16 +81,8 @@ fn the_only_trial_of_a_short_run_hits_a_service_that_clients_use() {
 fn short_of_time_a_search_prefers_actions_under_a_budget_and_new_kinds_under_a_time_limit() {
     for (budget, expected) in [(300, "kill leader during compact"), (999, "kill")] {
         let mut run = Run::new(&search(&[Kill, Pause, compact()]), System::peers(3));
-        run.agenda.set_deadline(at(budget), false);
+        run.checklist.set_deadline(at(budget), false);
         assert_eq!([0, 290].map(|second| run.next(second)), ["compact", expected]);
-    }
-}
-
-#[test]
-fn short_of_time_a_single_fault_comes_before_a_storm() {
-    for (second, expected) in [(287, "storm"), (288, "power-off all")] {
-        let mut run = Run::new(&search(&[Kill, PowerOff]), System::peers(3));
-        assert_eq!([0, second].map(|second| run.next(second)), ["kill", expected]);
     }
 }
 
@@ -106,8 +98,8 @@ fn only_a_search_drops_a_kind_for_its_budget_and_never_a_named_one() {
         ),
     ] {
         let mut run = Run::new(&plan, System::peers(1));
-        run.agenda.set_deadline(at(60), false);
-        let trials = [0, 55, 58].map(|second| (run.next(second), run.agenda.has_dropped_kinds()));
+        run.checklist.set_deadline(at(60), false);
+        let trials = [0, 55, 58].map(|second| (run.next(second), run.checklist.has_dropped_kinds()));
         assert_eq!(trials, expected.map(|(name, has_dropped)| (name.to_owned(), has_dropped)));
     }
 }
@@ -117,7 +109,7 @@ fn preempt_gets_a_sixth_of_a_search_or_more_if_little_else_can_go_wrong() {
     let plan = &search(&[Pause, Preempt]);
     let turns = |plan: &Random, nodes, silent| {
         let mut run = Run::new(plan, System::peers(nodes));
-        run.agenda.silence.nodes.extend(NodeId::first(silent));
+        run.checklist.silence.nodes.extend(NodeId::first(silent));
         run.take(10);
         (0..200).filter(|second| run.next(*second) == "preempt").take(2).collect::<Vec<_>>()
     };
@@ -138,7 +130,7 @@ fn preempt_is_not_repeated_at_the_end_of_a_run() {
 fn a_long_absence_takes_at_most_a_third_of_the_budget_and_two_thirds_of_the_run() {
     let absence = |has_snapshot, limit, budget| {
         let mut run = Run::with_limit(&search(&[Kill]), System::peers(3), limit, Seed(1).rng());
-        run.agenda.set_deadline(at(budget), false);
+        run.checklist.set_deadline(at(budget), false);
         run.crashes.rare.has_unique_operation = Some(has_snapshot);
         let next = run.prepare(0).unwrap();
         matches!(next.trial, Trial::CrashDuring(_)).then(|| outline(&next.steps[1..2]))

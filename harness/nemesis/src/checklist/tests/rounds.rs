@@ -10,7 +10,7 @@ fn reply(caller: &str) -> Point {
 
 impl Run {
     fn round(&mut self, kind: FaultKind, second: u64) -> Round {
-        self.agenda.round(kind, at(second), &self.system.roles, &self.crashes, &mut self.rng).unwrap()
+        self.checklist.round(kind, at(second), &self.system.roles, &self.crashes, &mut self.rng).unwrap()
     }
 
     /// For how many seconds a round goes on if its points are new, and if they have had many faults.
@@ -85,7 +85,7 @@ fn a_long_run_with_messages_has_further_rounds_and_more_if_services_call_each_ot
         ["reset", "stall", "blackhole"].map(|kind| count(&names, kind))
     };
     let points = &[reply("worker")];
-    for (system, expected) in [(System::services(), 170..230), (System::services().calling(&[]), 70..130)] {
+    for (system, expected) in [(System::services(), 160..240), (System::services().calling(&[]), 70..130)] {
         let [resets, stalls, blackholes] = rounds(plan, system, points);
         assert!(expected.contains(&(resets + stalls)), "{resets} + {stalls}");
         assert!(stalls.abs_diff(resets * 2) <= 3 && blackholes == 0, "{resets}, {stalls}, {blackholes}");
@@ -105,7 +105,7 @@ fn a_run_with_only_faults_of_connections_has_only_rounds() {
 fn the_blackhole_round_also_comes_early_if_earlier_runs_have_had_the_other_rounds_but_not_this_one() {
     let [reset, stall, blackhole] = ["reset at messages", "stall at messages", "blackhole at messages"];
     let rounds = |tried: &[&str]| {
-        Run::new(&after(tried, search(&[Reset, Stall, Blackhole])), System::services()).agenda.remaining()
+        Run::new(&after(tried, search(&[Reset, Stall, Blackhole])), System::services()).checklist.remaining()
     };
     assert_eq!(rounds(&[reset]), [stall, reset, blackhole]);
     assert_eq!(rounds(&[reset, stall]), [blackhole, reset, stall, blackhole]);

@@ -1,16 +1,19 @@
 //! Runs the steps of one trial: injects and heals its faults, and waits for the system.
 //!
-//! The agenda chooses the trials. The executor measures how long the system takes to fail over and to start,
-//! and derives the lengths of its waits from these times.
+//! The executor measures how long the system takes to fail over and to start, and derives the lengths of its
+//! waits from these times.
+
+mod episode;
 
 use std::collections::VecDeque;
 use std::time::Duration;
 
 use rand::seq::IndexedRandom;
 use rashomon_core::{
-    Cluster, Downtime, Fault, FaultId, FaultKind, NodeId, Point, Rng, Shape, SmallSet, Target, Time,
+    Breakpoint, Cluster, Downtime, Fault, FaultId, FaultKind, NodeId, Point, Rng, Shape, SmallMap, SmallSet,
+    Target, Time,
 };
-use rashomon_plan::{Learned, Random, Reaction};
+use rashomon_plan::{Learned, MaxDown, Random, Reaction};
 
 use super::crashes::{CrashSearch, Moment};
 use super::failover::{FailoverDetector, Keys, Write};
@@ -18,7 +21,7 @@ use super::outage::{can_fail_over, first_node_of_action, hit};
 use super::patterns::SHORT_ABSENCE;
 use super::rounds::{self, Round};
 use super::step::{Deadlines, Step};
-use super::strategy::TrialState;
+use super::strategy::{Demand, TrialState};
 use super::{FaultCommand, Timeouts};
 
 /// Polling interval while waiting for the system.
@@ -28,6 +31,11 @@ const POLL: Duration = Duration::from_millis(20);
 const CALM: Duration = Duration::from_millis(500);
 /// The longest time without faults after a trial, for a system with a single node.
 const MAX_REST: Duration = Duration::from_secs(5);
+/// A partition lasts until each side that serves has acknowledged this many writes, but at most this much
+/// longer than it otherwise would.
+const MEETING: (u32, Duration) = (30, Duration::from_secs(5));
+/// The longest wait for the clients to delete all keys.
+const EMPTYING: Duration = Duration::from_secs(5);
 
 /// The system's reactions to the faults.
 #[derive(Debug, Default)]
@@ -60,14 +68,24 @@ struct Running {
     source: Option<NodeId>,
     /// When a fault first stopped the service of a node.
     down_since: Option<Time>,
-    /// The leader of the cluster or of a group, if a fault has hit it.
+    /// The leader of the cluster or of a group, if a fault has hit it, and since when it is hit.
     hit_leader: Option<NodeId>,
+    leader_hit_at: Time,
     needs_longer_wait: bool,
+    /// When the latest fault began, and how many later writes each node has acknowledged.
+    injected_at: Time,
+    writes_by_node: SmallMap<NodeId, u32>,
+    /// The breakpoint of [`Step::Turn`], and the node that has last reached it.
+    turn: Option<Breakpoint>,
+    turn_of: Option<NodeId>,
+    /// Whether the clients must keep the store empty.
+    keeps_store_empty: bool,
 }
 
 #[derive(Debug)]
 pub(super) struct Executor {
     timeouts: Timeouts,
+    max_down: MaxDown,
     trial: Running,
     /// When the current step began.
     since: Time,
@@ -81,6 +99,10 @@ pub(super) struct Executor {
     pub(super) failover: FailoverDetector,
     /// The observations of this run and of the earlier runs of its search.
     known: Learned,
+    /// How long each leader that a fault has hit was without a successor, in ascending order.
+    failover_times: Vec<Duration>,
+    /// Whether the clients have deleted all keys.
+    pub(super) is_store_empty: bool,
     /// When the latest request that the system has served was invoked.
     progress: Time,
     /// The number of writes that were acknowledged during the current step.
@@ -102,6 +124,7 @@ impl Executor {
         let steps = [Step::Sleep((CALM * 3).min(timeouts.run / 3)), Step::RecoveryCheck].into();
         Executor {
             timeouts,
+            max_down: plan.max_down,
             trial: Running { steps, deadlines, ..Running::default() },
             since: Time::ZERO,
             has_acted: false,
@@ -111,6 +134,8 @@ impl Executor {
             crashes: CrashSearch::new(plan),
             failover: FailoverDetector::default(),
             known: plan.learned.clone(),
+            failover_times: Vec::new(),
+            is_store_empty: false,
             progress: Time::ZERO,
             writes: 0,
             ready: 0,
@@ -153,8 +178,17 @@ impl Executor {
         self.trial.needs_longer_wait
     }
 
-    pub(super) fn needs_many_writes(&self) -> bool {
-        matches!(self.trial.steps.front(), Some(Step::Writes { count, .. }) if *count > SHORT_ABSENCE.0)
+    pub(super) fn demand(&self) -> Demand {
+        match self.trial.steps.front() {
+            Some(Step::Writes { count, .. }) if *count > SHORT_ABSENCE.0 => Demand::ManyWrites,
+            _ if self.trial.keeps_store_empty => Demand::EmptyStore,
+            _ => Demand::Usual,
+        }
+    }
+
+    /// The point or the turn that the trial waits for.
+    pub(super) fn breakpoint(&self) -> Option<&Breakpoint> {
+        self.crashes.attempt.as_ref().map(|attempt| &attempt.breakpoint).or(self.trial.turn.as_ref())
     }
 
     pub(super) fn fresh_id(&mut self) -> FaultId {
@@ -169,6 +203,9 @@ impl Executor {
     /// Handles a write that a node has acknowledged.
     pub(super) fn observe_ack(&mut self, now: Time, write: Write<'_>, node: NodeId) {
         self.writes = self.writes.saturating_add(1);
+        if write.invoked > self.trial.injected_at {
+            *self.trial.writes_by_node.entry(node).or_default() += 1;
+        }
         if self.failover.acknowledged(now, write, node) {
             self.reached.failovers += 1;
         }
@@ -176,6 +213,9 @@ impl Executor {
 
     /// Handles a node that has stopped at a breakpoint: the waiting fault becomes the next step.
     pub(super) fn observe_point(&mut self, now: Time, node: NodeId, point: &Point, rng: &mut Rng) {
+        if self.trial.turn.take().is_some() {
+            return self.observe_turn(now, node);
+        }
         let Some(attempt) = self.crashes.attempt.take() else { return };
         if let Some(round) = &mut self.trial.round {
             for step in round.hit(point, rng).into_iter().rev() {
@@ -197,10 +237,16 @@ impl Executor {
     pub(super) fn due(&mut self, now: Time, cluster: &Cluster<'_>, rng: &mut Rng) -> Vec<FaultCommand> {
         if std::mem::take(&mut self.has_acted) {
             self.since = now;
+            self.trial.injected_at = now;
+            self.trial.writes_by_node.clear();
             self.failover.set_hit(now + POLL, self.unavailable());
         }
         let is_replaced =
             self.trial.hit_leader.take_if(|old| cluster.leader_of(*old).is_some_and(|new| new != *old));
+        if is_replaced.is_some_and(|old| self.unavailable().contains(&old)) {
+            self.failover_times.push(now.since(self.trial.leader_hit_at));
+            self.failover_times.sort();
+        }
         if is_replaced.is_some() && !self.failover.has_owners() {
             self.reached.failovers += 1;
             self.failover.observe_new_leader();
@@ -223,11 +269,19 @@ impl Executor {
         let mut commands = Vec::new();
         let mut until = now;
         match step {
-            Step::Inject(_) | Step::Background(_) if now >= self.trial.deadlines.budget_end => {}
+            _ if step.kind().is_some() && now >= self.trial.deadlines.budget_end => {}
             Step::Inject(fault)
                 if fault.kind().is_disk_error() && now >= self.trial.deadlines.last_repair => {}
             Step::Inject(fault) => commands.push(self.inject(fault, false, cluster, rng)),
             Step::Background(fault) => commands.push(self.inject(fault, true, cluster, rng)),
+            Step::Select(name, fault) => {
+                let mut command = self.inject(fault, true, cluster, rng);
+                if let FaultCommand::Inject { disruption, .. } = &mut command {
+                    *disruption = disruption.clone().of_message(Some(name));
+                }
+                commands.push(command);
+            }
+            Step::Cut(cut) => commands = self.cut(cut, cluster, rng),
             Step::Heal => {
                 let oldest = self.active.iter().position(|active| !active.is_background);
                 commands.extend(oldest.map(|position| self.heal(position)));
@@ -245,12 +299,17 @@ impl Executor {
             // Without clients, no reaction can be seen.
             Step::React { .. } if self.timeouts.request.is_zero() => until = self.deadline(self.pace() * 2),
             Step::React { may_repeat } => until = self.await_reaction(now, may_repeat, cluster),
-            Step::Failover => {
-                let limit = self.known.quickest_reaction().unwrap_or_default().max(CALM).saturating_mul(2);
-                until = self
-                    .await_reaction(now, false, cluster)
-                    .min(self.deadline(limit.min(self.timeouts.recovery)));
+            Step::Failover => until = self.await_quick_reaction(now, cluster),
+            Step::Units(percent) => until = self.deadline(self.unit() * percent / 100),
+            Step::Turn(points) => until = self.await_turn(now, points, cluster),
+            Step::Meet if self.has_met_fault() => {}
+            Step::Meet => until = self.deadline(MEETING.1.min(self.timeouts.longest_wait)),
+            Step::Empty if self.trial.keeps_store_empty && self.is_store_empty => {}
+            Step::Empty => {
+                self.trial.keeps_store_empty = true;
+                until = self.deadline(EMPTYING);
             }
+            Step::Refill => self.trial.keeps_store_empty = false,
             Step::PartOfStart(percent) => until = self.deadline(self.start_time * percent / 100),
             Step::Writes { count, limit } => {
                 if self.writes < count {
@@ -344,6 +403,22 @@ impl Executor {
         builtin.flat_map(|active| active.hit.iter().copied()).collect()
     }
 
+    /// Whether enough writes have met the latest fault on each side that acknowledges any.
+    fn has_met_fault(&self) -> bool {
+        let hit = self.unavailable();
+        [true, false].into_iter().all(|is_hit| {
+            let side = self.trial.writes_by_node.iter().filter(|(node, _)| hit.contains(node) == is_hit);
+            !(1..MEETING.0).contains(&side.map(|(_, writes)| writes).sum())
+        })
+    }
+
+    /// The leader of the system, or of a random shard.
+    fn any_leader(&self, cluster: &Cluster<'_>, rng: &mut Rng) -> Option<NodeId> {
+        let owners = self.failover.owners();
+        let leader = if owners.len() > 1 { owners.choose(rng).copied() } else { cluster.any_leader(rng) };
+        leader.or(owners.first().copied())
+    }
+
     fn inject(
         &mut self,
         fault: Fault,
@@ -354,16 +429,10 @@ impl Executor {
         let id = self.fresh_id();
         let kind = fault.kind();
         self.starting_since = None;
-        // Each shard has a leader of its own.
-        let owners = self.failover.owners();
-        let leader = if owners.len() > 1 { owners.choose(rng).copied() } else { cluster.any_leader(rng) };
         let mut leaders = cluster.group_leaders.to_vec();
-        leaders.extend(cluster.leader.filter(|_| owners.len() <= 1));
-        let cluster = Cluster {
-            source: self.trial.source,
-            leader: leader.or(owners.first().copied()),
-            ..cluster.clone()
-        };
+        leaders.extend(cluster.leader.filter(|_| self.failover.owners().len() <= 1));
+        let cluster =
+            Cluster { source: self.trial.source, leader: self.any_leader(cluster, rng), ..cluster.clone() };
         if kind.is_outage() || kind.ends_process() && !kind.is_disk_error() {
             self.trial.down_since.get_or_insert(self.since);
         }
@@ -388,8 +457,10 @@ impl Executor {
             Some((disruption, _)) if !is_background => hit(disruption, &cluster),
             _ => Vec::new(),
         };
-        self.trial.hit_leader =
-            leaders.into_iter().find(|leader| hit.contains(leader)).or(self.trial.hit_leader);
+        if let Some(leader) = leaders.into_iter().find(|leader| hit.contains(leader)) {
+            self.trial.hit_leader = Some(leader);
+            self.trial.leader_hit_at = self.since;
+        }
         self.trial.source =
             self.trial.hit_leader.filter(|leader| hit.contains(leader)).or(hit.first().copied());
         if let Some((disruption, _)) = &resolved
@@ -428,10 +499,10 @@ impl Executor {
         {
             return now;
         }
-        let recovery = self.timeouts.recovery;
-        let longer = if may_repeat { self.known.longer_wait(kind, recovery) } else { None };
-        let end =
-            self.deadline(self.known.usual_wait(kind, recovery, self.pace()).max(longer.unwrap_or_default()));
+        let Timeouts { recovery, longest_wait, .. } = self.timeouts;
+        let longer = if may_repeat { self.known.longer_wait(kind, recovery, longest_wait) } else { None };
+        let usual = self.known.usual_wait(kind, recovery, longest_wait, self.pace());
+        let end = self.deadline(usual.max(longer.unwrap_or_default()));
         let waited = Duration::from_millis(now.since(self.since).as_millis() as u64 + 1);
         let has_other_leader =
             self.trial.hit_leader.is_none() && cluster.leader.is_some() && !self.failover.has_owners();
@@ -452,12 +523,18 @@ impl Executor {
         now
     }
 
+    /// Like [`Self::await_reaction`], but waits only twice as long as a quick failover takes.
+    fn await_quick_reaction(&mut self, now: Time, cluster: &Cluster<'_>) -> Time {
+        let limit = self.known.quickest_reaction().unwrap_or_default().max(CALM).saturating_mul(2);
+        self.await_reaction(now, false, cluster).min(self.deadline(limit.min(self.timeouts.recovery)))
+    }
+
     /// Records how the system reacted to a single fault, and whether a longer wait is worth another trial.
     fn learn(&mut self, kind: FaultKind, reaction: Reaction) {
         self.known.record(kind, reaction);
         self.reached.learned.record(kind, reaction);
         self.trial.needs_longer_wait = matches!(reaction, Reaction::NotWithin(_))
-            && self.known.longer_wait(kind, self.timeouts.recovery).is_some();
+            && self.known.longer_wait(kind, self.timeouts.recovery, self.timeouts.longest_wait).is_some();
     }
 
     fn advance_round(&mut self, now: Time, cluster: &Cluster<'_>, rng: &mut Rng) -> Time {
@@ -466,7 +543,7 @@ impl Executor {
             self.since = now;
         }
         let timeout = self.deadline(rounds::WAIT);
-        let round = self.trial.round.as_mut().expect("the agenda prepares a round for this step");
+        let round = self.trial.round.as_mut().expect("the checklist prepares a round for this step");
         if timeout <= now
             && let Some(attempt) = self.crashes.attempt.take()
         {
@@ -495,7 +572,7 @@ impl Executor {
     fn await_point(&mut self, now: Time, moment: Moment, cluster: &Cluster<'_>) -> Time {
         let end = match moment {
             _ if self.crashes.attempt.is_none() => return now,
-            Moment::Serving => self.deadline(self.crashes.timeout()),
+            Moment::Serving => self.deadline(self.crashes.timeout().min(self.timeouts.longest_wait)),
             Moment::FirstStart | Moment::Restart | Moment::During(_) => self.await_service(now, cluster),
         };
         if now < end {

@@ -10,7 +10,7 @@ use std::time::Duration;
 
 use rashomon_core::Time;
 
-use super::Agenda;
+use super::Checklist;
 use crate::crashes::CrashSearch;
 use crate::patterns::SHORT_ABSENCE;
 use crate::states::RareState;
@@ -22,7 +22,7 @@ const MAX_WRITES: u32 = 32_000;
 const MIN_ABSENCE: Duration = Duration::from_secs(30);
 const MAX_ABSENCE: Duration = Duration::from_mins(2);
 
-impl Agenda {
+impl Checklist {
     /// Returns the trial of catch-up, if it has just ended and is worth repeating.
     pub(super) fn repeat_catch_up(&mut self, now: Time, crashes: &CrashSearch) -> Option<Trial> {
         let is_new = crashes.rare.has_unique_operation?;

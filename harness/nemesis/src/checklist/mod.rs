@@ -1,9 +1,10 @@
-//! Decides which trial comes next, and when the trials of a run are over.
+//! Decides which of the named trials comes next, and when the trials of a run are over.
 //!
-//! A queue holds the required trials of the run. When the queue is empty, the agenda prefers the trials that
+//! A queue holds the required trials of the run. When the queue is empty, the checklist prefers the trials that
 //! have run least often. These counts are shared by all runs of a search (`rashomon explore`).
 
 mod catch_up;
+mod opening;
 mod order;
 mod preempt;
 mod silence;
@@ -20,6 +21,7 @@ use rand::seq::SliceRandom;
 use rashomon_core::{Cluster, FaultKind, Rng, Roles, Serves, Time};
 use rashomon_plan::{AdaptiveOptions, DEFAULT_KINDS, LONG_ROUND, MaxDown, Random, round_name};
 
+pub(super) use self::opening::Opening;
 use super::crashes::CrashSearch;
 use super::patterns::{LONG_OUTAGE, Patterns};
 use super::rounds::{self, Round, SHORT_ROUND};
@@ -43,7 +45,7 @@ pub(super) struct Prepared {
 }
 
 #[derive(Debug)]
-pub(super) struct Agenda {
+pub(super) struct Checklist {
     kinds: Vec<FaultKind>,
     /// The kinds that the user has named.
     named: Vec<FaultKind>,
@@ -55,8 +57,10 @@ pub(super) struct Agenda {
     /// Whether no further run fits into the budget, so that this run should use all the remaining time.
     is_last_run: bool,
     patterns: Patterns,
-    /// Whether this is a search that spends much of its time on storms.
+    /// Whether this is a search that spends most of its time on episodes.
     is_cluster: bool,
+    /// Whether the clients can delete all keys.
+    pub(super) can_empty_store: bool,
     /// The dependencies between roles, as pairs of caller and callee.
     calls: BTreeSet<(String, String)>,
     /// The trials that inject one kind of fault at one target.
@@ -86,15 +90,15 @@ pub(super) struct Agenda {
     recovery_check_times: Vec<Duration>,
 }
 
-impl Agenda {
+impl Checklist {
     pub(super) fn new(
         plan: &Random,
         options: &AdaptiveOptions,
         roles: &Roles,
         time_limit: Duration,
         rng: &mut Rng,
-    ) -> Agenda {
-        let mut agenda = Agenda {
+    ) -> Checklist {
+        let mut checklist = Checklist {
             kinds: plan.kinds.clone(),
             named: plan.named_kinds(),
             max_down: plan.max_down,
@@ -104,6 +108,7 @@ impl Agenda {
             is_last_run: false,
             patterns: Patterns::new(plan),
             is_cluster: false,
+            can_empty_store: false,
             calls: BTreeSet::new(),
             ordinary: trials::ordinary(plan, roles, rng),
             rare: Vec::new(),
@@ -120,12 +125,12 @@ impl Agenda {
             recovery_check_times: Vec::new(),
         };
         if !options.only.is_empty() {
-            agenda.ordinary.retain(|trial| options.only.contains(&trial.to_string()));
-            agenda.rounds.retain(|kind| options.only.contains(&round_name(*kind)));
-            agenda.options.at_least = Some(Duration::ZERO);
+            checklist.ordinary.retain(|trial| options.only.contains(&trial.to_string()));
+            checklist.rounds.retain(|kind| options.only.contains(&round_name(*kind)));
+            checklist.options.at_least = Some(Duration::ZERO);
         }
-        agenda.queue_ordinary(roles.iter().map(|(_, nodes)| nodes.len()).sum());
-        agenda
+        checklist.queue_ordinary(roles.iter().map(|(_, nodes)| nodes.len()).sum());
+        checklist
     }
 
     pub(super) fn set_deadline(&mut self, deadline: Time, is_last_run: bool) {
@@ -195,8 +200,10 @@ impl Agenda {
     pub(super) fn deadlines(&self) -> Deadlines {
         let before_end = |time| Time::ZERO + self.left(Time::ZERO).saturating_sub(time);
         let owed = self.owed().len() as u32;
+        // The opening of an episode has left enough time already.
+        let is_episode = matches!(self.last, Some(Trial::Episode(_)));
         Deadlines {
-            hurry_at: (owed > 0).then(|| before_end(self.reserve() * (owed + 1))),
+            hurry_at: (owed > 0 && !is_episode).then(|| before_end(self.reserve() * (owed + 1))),
             // Under a time limit, waits are shortened so that every kind of fault gets a trial. Under a
             // budget, waits stay long, and some kinds are left out instead.
             shortest_wait: if self.end() == self.budget_end { self.reserve() } else { self.reserve() / 6 },
@@ -233,10 +240,22 @@ impl Agenda {
                 break (trial, Some(round));
             }
         };
-        self.tries.insert(trial.to_string(), self.count(&trial).saturating_add(1));
-        self.pending.retain(|kind| !gives_turn(&trial, *kind, &self.patterns));
         let mut steps = self.patterns.steps(&trial, cluster, crashes, rng);
         steps.splice(..0, round.iter().flat_map(Round::first_steps));
+        Some(self.begin(trial, steps, round, cluster, crashes))
+    }
+
+    /// Counts a trial that begins, and adds the healing and the recovery check to its steps.
+    pub(super) fn begin(
+        &mut self,
+        trial: Trial,
+        mut steps: Vec<Step>,
+        round: Option<Round>,
+        cluster: &Cluster<'_>,
+        crashes: &CrashSearch,
+    ) -> Prepared {
+        self.tries.insert(trial.to_string(), self.count(&trial).saturating_add(1));
+        self.pending.retain(|kind| !gives_turn(&trial, *kind));
         assert!(
             !steps.iter().any(|step| matches!(step, Step::RecoveryCheck)),
             "the trial `{trial}` has a recovery check before its faults are healed"
@@ -249,7 +268,7 @@ impl Agenda {
             }
         }
         steps.push(Step::RecoveryCheck);
-        Some(Prepared { trial, steps, round })
+        Prepared { trial, steps, round }
     }
 
     fn choose(
@@ -263,9 +282,7 @@ impl Agenda {
         let owed = self.owed();
         let spare = left.saturating_sub(self.reserve() * (owed.len() as u32 + 2));
         self.queue.retain(|trial| trial.least_time() <= spare);
-        let is_enough = self.further == 0
-            && !self.is_last_run
-            && self.options.at_least.is_some_and(|time| now >= Time::ZERO + time);
+        let is_enough = self.is_enough(now);
         let is_late = left < self.reserve() * 2 + self.round_length(cluster.roles);
         let is_over = is_late || is_enough && self.queue.is_empty();
         if self.last == Some(LAST) && owed.is_empty() && !self.queue.contains(&LAST) && is_over {
@@ -290,8 +307,8 @@ impl Agenda {
             return Some(trial);
         }
         // The queue of a replicated system may fill the whole run, so crash points get a trial after each
-        // storm instead of waiting until the queue is empty.
-        if self.count(&Trial::CrashPoints) < self.count(&Trial::Storm)
+        // episode instead of waiting until the queue is empty.
+        if self.count(&Trial::CrashPoints) < self.count_episodes()
             && !spare.is_zero()
             && crashes.is_due(now, nodes)
         {
@@ -312,14 +329,12 @@ impl Agenda {
             // If time is short, prefer kinds of fault that have had no trial. At the end of a search, also
             // prefer trials with operator actions, and partitions inside groups.
             let is_urgent = |trial: &Trial| {
-                owed.iter().any(|kind| gives_turn(trial, *kind, &self.patterns))
+                owed.iter().any(|kind| gives_turn(trial, *kind))
                     || self.is_end_of_search()
                         && (trial.action().is_some() || matches!(trial, Trial::Within(_)))
             };
-            let urgent = (0..self.queue.len()).filter(|position| is_urgent(&self.queue[*position]));
-            // A storm takes longer than a single fault.
-            let quickest = urgent.min_by_key(|position| self.queue[*position] == Trial::Storm);
-            let position = if spare.is_zero() { quickest.unwrap_or(0) } else { 0 };
+            let position =
+                self.queue.iter().position(|trial| spare.is_zero() && is_urgent(trial)).unwrap_or(0);
             return Some(self.queue.remove(position));
         }
         if is_enough {
@@ -332,9 +347,6 @@ impl Agenda {
             return Some(Trial::CrashPoints);
         }
         self.further = self.further.saturating_sub(1);
-        if self.is_cluster && self.last != Some(Trial::Storm) {
-            return Some(Trial::Storm);
-        }
         let round = self.further_round(!crashes.messages.is_empty(), rng);
         Some(round.unwrap_or_else(|| self.further_trial(left, cluster.roles, rng)))
     }
@@ -365,10 +377,6 @@ impl Agenda {
         }
         let mut pool = self.rare.clone();
         pool.push(Trial::Mixed);
-        let has_peers = roles.iter().any(|(role, nodes)| role.faults && nodes.len() > 1);
-        if self.is_long() && has_peers && !self.patterns.storm_kinds.is_empty() {
-            pool.push(Trial::Storm);
-        }
         if rng.random_ratio(1, 4) {
             // Repeat only trials of single services. Mixed trials already cover crashes of all nodes, and
             // faults under which nodes keep working.
@@ -483,6 +491,13 @@ impl Agenda {
         kinds
     }
 
+    /// Whether the run may end once its queue is empty.
+    fn is_enough(&self, now: Time) -> bool {
+        self.further == 0
+            && !self.is_last_run
+            && self.options.at_least.is_some_and(|time| now >= Time::ZERO + time)
+    }
+
     fn is_end_of_search(&self) -> bool {
         self.options.search && self.end() == self.budget_end
     }
@@ -515,7 +530,6 @@ impl Agenda {
 }
 
 /// Whether `trial` tests this kind of fault, so that the kind is no longer pending.
-fn gives_turn(trial: &Trial, kind: FaultKind, patterns: &Patterns) -> bool {
+fn gives_turn(trial: &Trial, kind: FaultKind) -> bool {
     trial.kind().or(trial.action()) == Some(kind)
-        || *trial == Trial::Storm && patterns.storm_kinds.contains(&kind)
 }

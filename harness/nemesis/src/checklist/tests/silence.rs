@@ -5,7 +5,7 @@ use super::*;
 /// A run in which these nodes have exchanged no message.
 fn silent(plan: &Random, system: System, nodes: &[u16]) -> Run {
     let mut run = Run::new(plan, system);
-    run.agenda.silence.nodes = nodes.iter().copied().map(NodeId).collect();
+    run.checklist.silence.nodes = nodes.iter().copied().map(NodeId).collect();
     run
 }
 
@@ -25,7 +25,7 @@ fn a_role_is_not_cut_off_while_all_its_nodes_are_silent_and_the_report_says_so()
     ] {
         let mut run = silent(&test(&[Kill, Partition]), System::services(), nodes);
         assert_eq!(partitions(&mut run), expected);
-        assert_eq!(run.agenda.silence.left_out(), left_out);
+        assert_eq!(run.checklist.silence.left_out(), left_out);
     }
 }
 
@@ -33,9 +33,9 @@ fn a_role_is_not_cut_off_while_all_its_nodes_are_silent_and_the_report_says_so()
 fn an_unobserved_role_is_not_cut_off_and_is_not_reported_as_silent() {
     for (unobserved, expected) in [("app", "partition worker"), ("worker", "partition app")] {
         let mut run = Run::new(&test(&[Kill, Partition]), System::services());
-        run.agenda.silence.unobserved.insert(unobserved.into());
+        run.checklist.silence.unobserved.insert(unobserved.into());
         assert_eq!(partitions(&mut run), expected);
-        assert_eq!(run.agenda.silence.left_out(), [""; 0]);
+        assert_eq!(run.checklist.silence.left_out(), [""; 0]);
     }
 }
 
@@ -43,7 +43,7 @@ fn an_unobserved_role_is_not_cut_off_and_is_not_reported_as_silent() {
 fn a_silent_cluster_has_no_partition_during_an_action() {
     let mut run = silent(&search(&[Kill, Partition, compact()]), System::peers(3), &[1, 2, 3]);
     assert_eq!(partitions(&mut run), "");
-    assert_eq!(run.agenda.silence.left_out(), ["partition leader during compact", "partition"]);
+    assert_eq!(run.checklist.silence.left_out(), ["partition leader during compact", "partition"]);
 }
 
 #[test]
@@ -58,7 +58,7 @@ fn silent_nodes_get_the_partition_that_the_user_has_asked_for() {
 #[test]
 fn no_time_is_reserved_for_a_partition_that_is_postponed_or_over() {
     let mut run = silent(&test(&[Kill, Partition]), System::peers(3), &[1, 2, 3]);
-    assert_eq!((run.next(0).as_str(), run.agenda.deadlines().hurry_at), ("kill", None));
-    run.agenda.silence.nodes.clear();
-    assert_eq!((run.next(0).as_str(), run.agenda.deadlines().hurry_at), ("partition", None));
+    assert_eq!((run.next(0).as_str(), run.checklist.deadlines().hurry_at), ("kill", None));
+    run.checklist.silence.nodes.clear();
+    assert_eq!((run.next(0).as_str(), run.checklist.deadlines().hurry_at), ("partition", None));
 }

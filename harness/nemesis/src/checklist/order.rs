@@ -5,9 +5,8 @@
 //! out the trials that its earlier runs have already done. If the system has several groups of replicas, a
 //! partition inside each group comes before all of these.
 //!
-//! A search of a cluster has three storms after the basic trials of each run, and the trial of catch-up after
-//! the first storm. A system is a cluster if its nodes talk to each other, and it has a leader, a single
-//! role, or a role with three nodes.
+//! A search of a cluster has the trial of catch-up after the basic trials. A system is a cluster if its nodes
+//! talk to each other, and it has a leader, a single role, or a role with three nodes.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -16,7 +15,7 @@ use rand::seq::SliceRandom;
 use rashomon_core::{Cluster, FaultKind, OrderBy, Rng, SmallSet, Time};
 use rashomon_plan::MaxDown;
 
-use super::{Agenda, LAST};
+use super::{Checklist, LAST};
 use crate::states::RareState;
 use crate::trials::{self, Trial};
 
@@ -29,12 +28,10 @@ const POWER_FAILURES: usize = 4;
 const RUN_WITH_LONG_WAITS: Duration = Duration::from_mins(3);
 /// The number of freely chosen trials that follow the required trials in each run of a search.
 const FURTHER_TRIALS: u32 = 3;
-/// Replaces [`FURTHER_TRIALS`] for a cluster, whose runs are long already.
-const FURTHER_CLUSTER_TRIALS: u32 = 2;
 /// A role with this many nodes makes a system a cluster, even if no leader is visible.
 const CLUSTER_NODES: usize = 3;
 
-impl Agenda {
+impl Checklist {
     /// Queues the trials that are known before the run.
     pub(super) fn queue_ordinary(&mut self, nodes: usize) {
         let mut wanted = self.ordinary.clone();
@@ -65,18 +62,21 @@ impl Agenda {
         let nodes = cluster.roles.fault_targets().len();
         let is_replicated = cluster.leader.is_some() || cluster.roles.iter().count() == 1;
         let is_large = cluster.roles.iter().any(|(role, own)| role.faults && own.len() >= CLUSTER_NODES);
-        self.is_cluster = nodes > 1 && (is_replicated || is_large) && !self.patterns.storm_kinds.is_empty();
+        self.is_cluster = nodes > 1 && (is_replicated || is_large);
         self.is_cluster &= self.silence.nodes.len() < cluster.nodes.len();
-        self.further = if self.is_cluster { FURTHER_CLUSTER_TRIALS } else { FURTHER_TRIALS };
-        if self.is_cluster {
-            self.queue_cluster(is_replicated);
+        self.further = FURTHER_TRIALS;
+        if self.is_cluster && is_replicated && self.kinds.contains(&FaultKind::Kill) {
+            self.rare.push(Trial::CrashDuring(RareState::CatchUp));
+            self.insert_behind_basic(self.untried(&self.rare));
         }
         // Failovers show most replication bugs, so the first run does not begin with minutes of waiting.
-        let has_better_trials = self.is_cluster && is_replicated && self.count(&Trial::Storm) == 0;
+        let has_better_trials = self.is_cluster && is_replicated && self.count_episodes() == 0;
         if self.left(Time::ZERO) >= RUN_WITH_LONG_WAITS && !has_better_trials {
             self.queue_long_waits();
         }
         self.queue_actions(nodes);
+        self.queue_held_actions();
+        self.queue_empty_store();
     }
 
     /// Puts a partition inside each group at the front of the queue. The groups are not known before their
@@ -131,13 +131,14 @@ impl Agenda {
         }
     }
 
-    fn queue_cluster(&mut self, is_replicated: bool) {
-        if is_replicated && self.kinds.contains(&FaultKind::Kill) {
-            self.rare.push(Trial::CrashDuring(RareState::CatchUp));
+    /// Puts the trials of an empty store at the front of the queue, while it has few keys to delete.
+    fn queue_empty_store(&mut self) {
+        let restart = self.kinds.contains(&FaultKind::Kill).then_some(None);
+        let actions = self.kinds.iter().copied().filter(|kind| kind.is_custom()).map(Some);
+        let trials: Vec<Trial> = restart.into_iter().chain(actions).map(Trial::WhenEmpty).collect();
+        if self.can_empty_store {
+            self.queue.splice(..0, self.untried(&trials));
         }
-        let early = [vec![Trial::Storm], self.untried(&self.rare), vec![Trial::Storm; 2]].concat();
-        // Storms come after the basic trials, which measure the failover time that storms need.
-        self.insert_behind_basic(early);
     }
 
     /// Queues the trials of operator actions. Crashes during an action are repeated in every run, because

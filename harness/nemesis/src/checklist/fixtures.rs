@@ -174,6 +174,13 @@ fn in_words(steps: &[Step], name: impl Fn(&Fault) -> String) -> String {
     let words = steps.iter().map(|step| match step {
         Step::Inject(fault) => name(fault),
         Step::Background(fault) => format!("{} in the background", name(fault)),
+        Step::Select(message, fault) => format!("{} of {message}", name(fault)),
+        Step::Cut(cut) => format!("cut by {}", cut.kind()),
+        Step::Units(_) => "wait".into(),
+        Step::Turn(_) => "turn".into(),
+        Step::Meet => "meet".into(),
+        Step::Empty => "empty".into(),
+        Step::Refill => "refill".into(),
         Step::Heal => "heal".into(),
         Step::HealAll => "heal all".into(),
         Step::HealAfter(_) => "heal later".into(),

@@ -1,3 +1,4 @@
+mod opening;
 mod order;
 mod rounds;
 mod silence;
@@ -14,7 +15,7 @@ use super::*;
 
 /// One run, in which a test says when each trial begins.
 struct Run {
-    agenda: Agenda,
+    checklist: Checklist,
     system: System,
     crashes: CrashSearch,
     rng: Rng,
@@ -27,9 +28,10 @@ impl Run {
     }
 
     fn with_limit(plan: &Random, system: System, seconds: u64, mut rng: Rng) -> Run {
-        let mut agenda = Agenda::new(plan, plan.adaptive().unwrap(), &system.roles, secs(seconds), &mut rng);
-        agenda.observe_calls(&system.calls);
-        Run { agenda, system, crashes: crash_search(plan, &[]), rng }
+        let mut checklist =
+            Checklist::new(plan, plan.adaptive().unwrap(), &system.roles, secs(seconds), &mut rng);
+        checklist.observe_calls(&system.calls);
+        Run { checklist, system, crashes: crash_search(plan, &[]), rng }
     }
 
     fn seeing(mut self, points: &[Point]) -> Run {
@@ -38,7 +40,7 @@ impl Run {
     }
 
     fn prepare(&mut self, second: u64) -> Option<Prepared> {
-        self.agenda.next(at(second), &self.system.cluster(), &self.crashes, &mut self.rng)
+        self.checklist.next(at(second), &self.system.cluster(), &self.crashes, &mut self.rng)
     }
 
     /// The name of the trial that begins at this time, or `end`.
@@ -53,7 +55,7 @@ impl Run {
 
     /// Runs the required trials in no time.
     fn skip_required(mut self) -> Run {
-        self.take(self.agenda.queue.len());
+        self.take(self.checklist.queue.len());
         self
     }
 }
@@ -106,23 +108,21 @@ impl Runs {
         let Runs { plan, nodes, roles, budget_end, calls, unobserved } = self;
         let rng = &mut Seed(1).rng();
         let limit = Duration::from_secs(seconds);
-        let mut agenda = Agenda::new(plan, plan.adaptive().unwrap(), roles, limit, rng);
-        agenda.observe_calls(calls);
-        agenda.silence.unobserved.clone_from(unobserved);
-        agenda.set_deadline(*budget_end, false);
+        let mut checklist = Checklist::new(plan, plan.adaptive().unwrap(), roles, limit, rng);
+        checklist.observe_calls(calls);
+        checklist.silence.unobserved.clone_from(unobserved);
+        checklist.set_deadline(*budget_end, false);
         let cluster =
             Cluster { nodes, roles, running: nodes, leader: None, group_leaders: &[], source: None };
         let mut now = Time::ZERO;
         let mut names = Vec::new();
         while now < Time::ZERO + limit
-            && let Some(next) = agenda.next(now, &cluster, &CrashSearch::new(plan), rng)
+            && let Some(next) = checklist.next(now, &cluster, &CrashSearch::new(plan), rng)
         {
-            let length =
-                if next.trial == Trial::Storm { Duration::from_secs(20) } else { next.trial.least_time() };
-            now = now + length + Duration::from_secs(3);
+            now = now + next.trial.least_time() + Duration::from_secs(3);
             names.push(next.trial.to_string());
         }
-        plan.learned.trials = agenda.tries;
+        plan.learned.trials = checklist.tries;
         names
     }
 }
@@ -180,19 +180,12 @@ fn a_short_run_has_each_kind_before_it_has_each_service() {
 }
 
 #[test]
-fn a_cluster_has_storms_after_the_basic_trials_and_early_catch_up_only_once() {
+fn a_cluster_has_a_catch_up_after_the_basic_trials_of_its_first_run() {
     let mut search = Runs::new(true, &[Partition, Kill, Pause, PowerOff], &[RoleInfo::PEER], 5);
     let first = search.run(300);
-    assert_eq!(first[..5], ["kill", "partition", "pause", "storm", "crash during catch-up"]);
+    assert_eq!(first[..4], ["kill", "partition", "pause", "crash during catch-up"]);
     let second = search.run(300);
-    assert_eq!(second[..6], ["partition", "kill", "pause", "storm", "storm", "storm"]);
-}
-
-#[test]
-fn three_nodes_of_one_role_get_early_storms_without_a_leader() {
-    let roles = [RoleInfo { at_most: 1, ..RoleInfo::new("master", "") }, RoleInfo::new("worker", "")];
-    let third_trial = |nodes| Runs::new(true, &[Kill], &roles, nodes).run(300).remove(2);
-    assert_eq!([3, 4].map(third_trial), ["kill all of worker", "storm"]);
+    assert_eq!(second[..4], ["partition", "kill", "pause", "power-off all"]);
 }
 
 #[test]
@@ -232,28 +225,33 @@ fn each_run_has_another_trial_of_its_only_upgrade() {
 #[test]
 fn a_trial_that_another_run_has_begun_is_dropped_unless_its_kind_needs_it() {
     let Runs { plan, roles, .. } = Runs::of_services(true);
-    let mut agenda = Agenda::new(&plan, plan.adaptive().unwrap(), &roles, LONG_OUTAGE, &mut Seed(1).rng());
-    agenda.observe_tries(&["kill app", "pause app", "pause worker"].map(|name| (name.to_owned(), 1)).into());
-    assert_eq!(["kill app", "kill worker", "pause"].map(|part| count(&agenda.remaining(), part)), [0, 1, 1]);
+    let mut checklist =
+        Checklist::new(&plan, plan.adaptive().unwrap(), &roles, LONG_OUTAGE, &mut Seed(1).rng());
+    checklist
+        .observe_tries(&["kill app", "pause app", "pause worker"].map(|name| (name.to_owned(), 1)).into());
+    assert_eq!(
+        ["kill app", "kill worker", "pause"].map(|part| count(&checklist.remaining(), part)),
+        [0, 1, 1]
+    );
 }
 
 #[test]
 fn partitions_wait_until_the_nodes_talk() {
     let Runs { plan, nodes, roles, .. } = &Runs::new(true, &[Kill, Partition], &[RoleInfo::PEER], 3);
     let rng = &mut Seed(1).rng();
-    let mut agenda = Agenda::new(plan, plan.adaptive().unwrap(), roles, Duration::from_mins(5), rng);
+    let mut checklist = Checklist::new(plan, plan.adaptive().unwrap(), roles, Duration::from_mins(5), rng);
     let cluster = Cluster { nodes, roles, running: nodes, leader: None, group_leaders: &[], source: None };
     let mut partitions = |silent: &[NodeId]| -> Vec<String> {
-        agenda.silence.nodes = silent.iter().copied().collect();
+        checklist.silence.nodes = silent.iter().copied().collect();
         let trials =
-            (0..40).map(|_| agenda.next(Time::ZERO, &cluster, &CrashSearch::new(plan), rng).unwrap());
+            (0..40).map(|_| checklist.next(Time::ZERO, &cluster, &CrashSearch::new(plan), rng).unwrap());
         let cuts = |next: &Prepared| next.steps.iter().any(|step| step.kind() == Some(Partition));
         trials.filter(cuts).map(|next| next.trial.to_string()).collect()
     };
     assert_eq!(partitions(nodes), [""; 0]);
     let later = partitions(&nodes[..1]);
     assert_eq!(later[0], "partition");
-    assert!(count(&later, "storm") > 0, "{later:?}");
+    assert!(count(&later, "mixed") > 0, "{later:?}");
 }
 
 #[test]
@@ -268,10 +266,11 @@ fn a_follower_misses_more_writes_until_it_gets_a_snapshot() {
         (5000, 60, &[2000]),
     ] {
         let rng = &mut Seed(1).rng();
-        let mut agenda = Agenda::new(plan, plan.adaptive().unwrap(), roles, Duration::from_mins(5), rng);
-        agenda.set_deadline(Duration::from_secs(budget).into(), false);
+        let mut checklist =
+            Checklist::new(plan, plan.adaptive().unwrap(), roles, Duration::from_mins(5), rng);
+        checklist.set_deadline(Duration::from_secs(budget).into(), false);
         let (mut crashes, mut missed) = (CrashSearch::new(plan), Vec::new());
-        while let Some(next) = agenda.next(Time::ZERO, &cluster, &crashes, rng) {
+        while let Some(next) = checklist.next(Time::ZERO, &cluster, &crashes, rng) {
             crashes.begin_trial(Time::ZERO, &next.trial, &next.steps);
             match next.steps[1] {
                 Step::Writes { count, .. } => missed.push(count),

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 
 use rashomon_core::{FaultKind, NodeId, Roles, SmallSet};
 
-use super::Agenda;
+use super::Checklist;
 use crate::trials::Trial;
 
 #[derive(Debug, Default)]
@@ -15,8 +15,8 @@ pub(crate) struct Silence {
     /// The roles whose absence the test has not noticed.
     pub(crate) unobserved: BTreeSet<String>,
     postponed: Vec<Trial>,
-    /// Whether storms and mixed trials leave partitions out too.
-    is_total: bool,
+    /// Whether episodes and mixed trials leave partitions out too.
+    pub(super) is_total: bool,
 }
 
 impl Silence {
@@ -47,7 +47,7 @@ impl Silence {
     }
 }
 
-impl Agenda {
+impl Checklist {
     /// Takes the trials of silent nodes out of the queue, and returns those whose nodes have begun to talk.
     pub(super) fn postpone_silent(&mut self, roles: &Roles) {
         // A partition that the user has named gets its first trial in any case. If partitions are all that

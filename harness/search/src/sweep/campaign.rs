@@ -1,4 +1,4 @@
-//! The loop over seeds that `test`, `explore`, `sim`, `compare` and tests in Rust share.
+//! The loop over seeds that `test`, `explore`, `sim`, `compare`, the zoo and tests in Rust share.
 
 use std::collections::VecDeque;
 use std::ops::ControlFlow;
@@ -6,7 +6,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 
 use rashomon_core::OrderBy;
 use rashomon_results::{Case, RunInfo, Shard, Status, Suite};
-use rashomon_run::TimeBudget;
+use rashomon_run::{RunError, TimeBudget};
 
 use crate::side_by_side;
 
@@ -42,7 +42,7 @@ impl Seeds {
     }
 }
 
-/// One run of a series.
+/// One run of a campaign.
 #[derive(Clone, Copy, Debug)]
 pub struct Turn {
     /// The index of its system.
@@ -78,7 +78,7 @@ impl Stop {
 
 /// The runs of one or more systems, which take turns.
 #[derive(Debug)]
-pub struct Series<'a> {
+pub struct Campaign<'a> {
     /// The seeds of each system.
     pub systems: Vec<Seeds>,
     /// The time for all runs. With a limit, one run of each system is enough for a verdict.
@@ -91,7 +91,7 @@ pub struct Series<'a> {
     pub interrupted: &'a AtomicBool,
 }
 
-impl Series<'_> {
+impl Campaign<'_> {
     /// Executes the runs, and returns the sweep of each system.
     ///
     /// `begin` is called in the order of the turns. It ends the runs of a system by returning `None`, for
@@ -155,7 +155,30 @@ pub struct Sweep {
     pub is_cut_short: bool,
 }
 
+/// Why a run did not start.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum FailedStart {
+    /// The description of the system is wrong, so no other seed would start either.
+    Description,
+    /// The system has failed this time, although it has started before.
+    Chance,
+    /// The harness has failed.
+    Harness,
+}
+
 impl Sweep {
+    /// Finds out why a run did not start, and ends the sweep if further seeds are of no use.
+    pub fn observe_failed_start(&mut self, error: &RunError) -> FailedStart {
+        if !error.is_usage() {
+            FailedStart::Harness
+        } else if self.cases.is_empty() || error.is_lasting() {
+            self.is_over = true;
+            FailedStart::Description
+        } else {
+            FailedStart::Chance
+        }
+    }
+
     /// Joins the sweeps of two workloads of one system. The cases of one do not make up for those that the
     /// other lacks.
     #[must_use]
@@ -191,9 +214,9 @@ mod tests {
     /// The system and the seed of each run, if the second system is invalid.
     fn order(systems: Vec<Seeds>, stop: Stop) -> Vec<(usize, u64)> {
         let interrupted = &AtomicBool::new(false);
-        let series = Series { systems, budget: TimeBudget::default(), jobs: 1, stop, interrupted };
+        let campaign = Campaign { systems, budget: TimeBudget::default(), jobs: 1, stop, interrupted };
         let mut order = Vec::new();
-        series.run(
+        campaign.run(
             Some,
             |_, _| (),
             |turn, sweep, ()| {
