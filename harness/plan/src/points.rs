@@ -167,8 +167,13 @@ pub(super) fn fits(point: &Point, kind: FaultKind, cluster: Cluster<'_>) -> Resu
         Point::File(point) if point.after.len() > 2 => Some("`after` takes at most two operations"),
         Point::File(_) if is_first_start(Some(point)) => first_start_obstacle(system, nodes),
         Point::File(_) => None,
-        Point::Message(_) if kind.changes_messages() && MessageName::of(point).is_none() => {
-            Some("this fault selects messages only by `request`, with a name of up to 64 bytes")
+        Point::Message(message)
+            if kind.changes_messages()
+                && (MessageName::of(point).is_none()
+                    || message.name.is_empty()
+                    || message.name.ends_with('*')) =>
+        {
+            Some("this fault selects messages only by `request`, with a whole name of up to 64 bytes")
         }
         Point::Message(message) if message.role == MessageRole::AfterReply && !point.takes(kind) => {
             Some("only `reset` can wait for `after-reply-to`")

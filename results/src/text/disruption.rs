@@ -35,7 +35,7 @@ pub fn resolved(disruption: &Disruption, nodes: &SmallSet<NodeId>) -> String {
                 changes.push(format!("at most {} bytes per second", describe::count(rule.bandwidth.into())));
             }
             if !changes.is_empty() {
-                let only = rule.message.map_or_default(|name| format!(" for `{name}`"));
+                let only = rule.message.map_or_default(|name| format!(" for {:?}", name.as_str()));
                 parts.push(format!("{}{only} on {}", changes.join(", "), describe_links(links, nodes)));
             }
             parts.join("; ")

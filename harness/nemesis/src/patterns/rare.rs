@@ -121,7 +121,8 @@ impl Patterns {
 
     /// The steps that delete all keys, run an action if there is one, and restart the nodes if they may.
     pub(super) fn when_empty(&mut self, action: Option<FaultKind>, rng: &mut Rng) -> Vec<Step> {
-        let mut steps = vec![Step::Empty];
+        // A replay goes by the clock, and its deletes may take a little longer.
+        let mut steps = vec![Step::Empty, Step::Linger(50)];
         if let Some(action) = action {
             steps.extend([self.any(action, rng), Step::Linger(50), Step::Heal, Step::Serve]);
         }
@@ -129,7 +130,7 @@ impl Patterns {
             let target = if self.max_down == MaxDown::All { Target::All } else { Target::One };
             steps.push(Step::Inject(Fault::Kill { target }));
         }
-        steps.extend([Step::Refill, pause(300, rng)]);
+        steps.extend([Step::Linger(30), Step::Refill, pause(100, rng)]);
         steps
     }
 

@@ -160,8 +160,8 @@ fn an_action_runs_to_its_end_many_times_while_threads_are_held() {
 #[test]
 fn an_empty_store_gets_its_action_and_is_restarted_before_any_write() {
     let steps = |plan: &Random, action| variants(plan, &Trial::WhenEmpty(action), &System::peers(3));
-    assert_eq!(steps(&test(&[Kill]), None), ["empty, kill all, refill, sleep"]);
-    assert_eq!(steps(&minority(test(&[Kill])), None), ["empty, kill one, refill, sleep"]);
-    let without_kill = "empty, compact one, linger, heal, serve, refill, sleep";
+    assert_eq!(steps(&test(&[Kill]), None), ["empty, linger, kill all, linger, refill, sleep"]);
+    assert_eq!(steps(&minority(test(&[Kill])), None), ["empty, linger, kill one, linger, refill, sleep"]);
+    let without_kill = "empty, linger, compact one, linger, heal, serve, linger, refill, sleep";
     assert_eq!(steps(&test(&[compact()]), Some(compact())), [without_kill]);
 }

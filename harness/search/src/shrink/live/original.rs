@@ -155,7 +155,14 @@ impl Original {
         if !verdict.mixes.is_empty() {
             plan = plan.with_mixes_of(&verdict.mixes, verdict.totals.start);
         }
-        let mix = Some(plan.mix.over(drawn.unwrap_or_default()));
+        // No single mix both fills a store and empties it.
+        let is_during_emptying = |fault: &TimedFault| {
+            let mut spans = verdict.mixes.iter().filter(|span| span.mix.is_emptying());
+            spans.any(|span| (since_start(span.from)..=since_start(span.until)).contains(&fault.at))
+        };
+        let has_emptied = drawn.is_some_and(|mix| mix.is_emptying())
+            || faults.iter().any(|fault| fault.rank == 0 && is_during_emptying(fault));
+        let mix = (!has_emptied).then(|| plan.mix.over(drawn.unwrap_or_default()));
         Some(Original {
             whole: Candidate { faults, end, clients: plan.concurrency, mix },
             points: super::points::guesses(&verdict.points),
