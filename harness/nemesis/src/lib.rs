@@ -65,6 +65,7 @@ const LEADER_POLL: Duration = Duration::from_millis(10);
 
 /// A command for the interpreter.
 #[derive(Clone, Debug, PartialEq)]
+#[expect(clippy::large_enum_variant, reason = "commands are few, and are carried out at once")]
 pub enum FaultCommand {
     /// Inject a fault.
     Inject {

@@ -35,7 +35,7 @@ pub(crate) struct Arguments {
     /// Attempts for each bug, and for each correct system.
     #[arg(long, default_value_t = 1)]
     runs: u64,
-    /// The time of an attempt [default: 4m of virtual time for seeded bugs, 1m for mistakes, 5m for findings].
+    /// The time of an attempt [default: 4m, simulated, for seeded bugs, 1m for mistakes, 5m for findings].
     #[arg(long, value_parser = humantime::parse_duration)]
     time: Option<Duration>,
     /// Operations per second, for seeded bugs.

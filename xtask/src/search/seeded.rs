@@ -1,4 +1,4 @@
-//! The seeded bugs of the reference systems. An attempt is one simulated run that cannot look inside the nodes.
+//! The seeded bugs of the reference systems. An attempt is one simulated run of a black box.
 
 use std::path::Path;
 use std::process::Command;

@@ -62,8 +62,8 @@ impl ArmedPoints {
         Some(node)
     }
 
-    /// Records a message of `sender`. If a breakpoint waits for this [turn](Breakpoint::after_silence), removes
-    /// all points and returns the sender.
+    /// Records a message of `sender`. If a breakpoint waits for this [turn](Breakpoint::after_silence),
+    /// removes all points and returns the sender.
     pub fn reach_turn(&mut self, now: Time, sender: NodeId, seen: &MessagePoint) -> Option<NodeId> {
         if self.last_sent.len() < MAX_NAMES && !self.last_sent.contains_key(&seen.name) {
             self.last_sent.insert(seen.name.clone(), SmallMap::new());

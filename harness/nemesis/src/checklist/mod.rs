@@ -1,7 +1,7 @@
 //! Decides which of the named trials comes next, and when the trials of a run are over.
 //!
-//! A queue holds the required trials of the run. When the queue is empty, the checklist prefers the trials that
-//! have run least often. These counts are shared by all runs of a search (`rashomon explore`).
+//! A queue holds the required trials of the run. When the queue is empty, the checklist prefers the trials
+//! that have run least often. These counts are shared by all runs of a search (`rashomon explore`).
 
 mod catch_up;
 mod opening;
@@ -45,6 +45,7 @@ pub(super) struct Prepared {
 }
 
 #[derive(Debug)]
+#[expect(clippy::struct_excessive_bools, reason = "they are independent facts about the run")]
 pub(super) struct Checklist {
     kinds: Vec<FaultKind>,
     /// The kinds that the user has named.

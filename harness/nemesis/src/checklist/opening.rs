@@ -63,7 +63,7 @@ impl Checklist {
         })
     }
 
-    /// Whether the queue has a trial that the user has asked for, or one whose damage an episode would repair.
+    /// Whether the queue has a trial that the user has asked for, or one that an episode would spoil.
     fn has_urgent_trial(&self) -> bool {
         let is_due = |trial: &Trial| match trial {
             Trial::CrashDuring(RareState::Action(_)) => (self.count(trial) as usize) < ACTION_CRASHES,

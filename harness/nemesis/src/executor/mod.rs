@@ -233,8 +233,8 @@ impl Executor {
         self.writes = 0;
     }
 
-    /// Runs at most one step, so that the next step sees its effects.
-    pub(super) fn due(&mut self, now: Time, cluster: &Cluster<'_>, rng: &mut Rng) -> Vec<FaultCommand> {
+    /// Notices the end of the last command, of a failover and of a start.
+    fn observe_cluster(&mut self, now: Time, cluster: &Cluster<'_>) {
         if std::mem::take(&mut self.has_acted) {
             self.since = now;
             self.trial.injected_at = now;
@@ -257,6 +257,11 @@ impl Executor {
             self.start_time = now.since(since);
             self.starting_since = None;
         }
+    }
+
+    /// Runs at most one step, so that the next step sees its effects.
+    pub(super) fn due(&mut self, now: Time, cluster: &Cluster<'_>, rng: &mut Rng) -> Vec<FaultCommand> {
+        self.observe_cluster(now, cluster);
         self.wake = now;
         let Some(step) = self.trial.steps.front().cloned() else { return Vec::new() };
         // A node that waits at a point gets its fault first, since any other command releases it.

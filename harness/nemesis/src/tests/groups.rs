@@ -16,7 +16,7 @@ fn with_cluster<T>(group_leaders: &[NodeId], test: impl FnOnce(&Cluster<'_>) -> 
     test(&Cluster { nodes, roles, running: nodes, leader: Some(LEADERS[0]), group_leaders, source: None })
 }
 
-/// The trials that a search begins in the first two minutes of a budget in seconds, each with its first fault.
+/// The trials of a search in the first two minutes of a budget in seconds, each with its first fault.
 fn first_trials(cluster: &Cluster<'_>, budget: u64, seed: u64) -> Vec<(String, Disruption)> {
     let options = AdaptiveOptions { search: true, ..AdaptiveOptions::default() };
     let plan = Nemesis::Random(Random::new_adaptive(DEFAULT_KINDS.to_vec(), options));

@@ -31,7 +31,7 @@ impl FrameTrap {
 
     /// The kind of the message in a datagram of a reference system.
     pub(super) fn kind_of_frame(&self, datagram: &[u8]) -> String {
-        kind_of_frame(self.system, datagram)
+        kind_of_frame(self.system.as_ref(), datagram)
     }
 
     /// Like [`FrameTrap::route`], for a packet with a datagram of a reference system.
@@ -48,7 +48,14 @@ impl FrameTrap {
             return Some(Route::Forward);
         }
         let Ok(header) = frame::decode(datagram) else { return Some(Route::Forward) };
-        self.route(now, link, packet, header.incarnation, || kind_of_frame(system, datagram), notices)
+        self.route(
+            now,
+            link,
+            packet,
+            header.incarnation,
+            || kind_of_frame(system.as_ref(), datagram),
+            notices,
+        )
     }
 
     /// Decides where a message from this `incarnation` of its sender goes; `None` if the trap holds it. The
@@ -102,7 +109,7 @@ impl FrameTrap {
     }
 }
 
-fn kind_of_frame(system: Option<AnySystem>, datagram: &[u8]) -> String {
+fn kind_of_frame(system: Option<&AnySystem>, datagram: &[u8]) -> String {
     let Some(system) = system else { return String::new() };
     (system.messages.decode)(frame::payload(datagram)).as_ref().map_or_default(system.message_kind)
 }

@@ -3,8 +3,8 @@
 //! If one node acknowledges all writes, whichever node clients ask first, that node is the leader. Otherwise
 //! the leader is the centre of the traffic between nodes, if there clearly is one.
 //!
-//! With one of three nodes cut off, the other two have the same traffic. The leader is then the one that keeps
-//! sending to the node that cannot answer.
+//! With one of three nodes cut off, the other two have the same traffic. The leader is then the one that
+//! keeps sending to the node that cannot answer.
 
 use std::time::Duration;
 
