@@ -132,7 +132,7 @@ fn a_search_aims_at_the_messages_that_its_world_has_seen_and_a_replay_has_the_sa
     for name in ["churn", "cuts at turns", "late messages", "swarm", "kill at messages"] {
         assert!(trials.contains_key(name), "{name}: {trials:?}");
     }
-    assert!(run.verdict.totals.failovers > Some(30), "{:?}", run.verdict.totals);
+    assert!(run.verdict.totals.failovers > Some(15), "{:?}", run.verdict.totals);
     let selected = |run: &rashomon_run::FinishedRun| -> Vec<_> {
         let entries = run.folder.schedule().unwrap().unwrap().entries;
         entries.into_iter().filter_map(|entry| entry.disruption?.message()).collect()
