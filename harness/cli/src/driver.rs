@@ -3,6 +3,7 @@
 use std::ops::ControlFlow;
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::mpsc::channel;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
@@ -50,7 +51,11 @@ impl Driver {
             })?;
         }
         for plan in &plans {
-            if plan.system.kind.is_program() && !plan.is_exclusive() {
+            if plan.system.kind.is_program() && environment == Environment::Simulation {
+                rashomon_live::check_virtual_time().map_err(|reason| {
+                    CommandError::usage(&format!("programs cannot be simulated on this machine: {reason}"))
+                })?;
+            } else if plan.system.kind.is_program() && !plan.is_exclusive() {
                 rashomon_live::acquire_disk(plan.disk).map_err(|error| CommandError::harness(&error))?;
             }
         }
@@ -113,6 +118,26 @@ impl Driver {
         let interrupted = Arc::new(AtomicBool::new(self.is_interrupted()));
         parts.push(Arc::clone(&interrupted));
         Driver { shared: Settings { budget, ..self.shared.clone() }, interrupted, jobs, ..self.clone() }
+    }
+
+    /// A driver for the part of a search that is simulated. Ctrl-C ends it too.
+    pub(crate) fn simulating(&self, budget: TimeBudget, jobs: usize) -> Driver {
+        let shared = Settings { budget, ..self.shared.clone() };
+        Driver { shared, environment: Environment::Simulation, jobs, ..self.clone() }
+    }
+
+    /// Calls `work` with a flag that is set when the budget has time only for the report.
+    pub(crate) fn with_alarm<T>(&self, work: impl FnOnce(&AtomicBool) -> T) -> T {
+        let (time, alarm) = (self.shared.budget.left_before_report(), &AtomicBool::new(false));
+        std::thread::scope(|scope| {
+            // Dropping the sender wakes the thread.
+            let (_working, ended) = channel::<()>();
+            scope.spawn(move || {
+                let _ = ended.recv_timeout(time.unwrap_or(Duration::MAX));
+                alarm.store(true, Ordering::Relaxed);
+            });
+            work(alarm)
+        })
     }
 
     /// Allows this many runs at a time, unless all runs use the same cluster.

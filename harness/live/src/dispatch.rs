@@ -17,6 +17,7 @@ pub fn run_subprocess(subprocess: &Subprocess) -> Result<(), SubprocessError> {
         Subprocess::Exporter => container::export(),
         Subprocess::Agent => agent::serve().map_err(doing("injecting faults"))?,
         Subprocess::Standby => agent::stand_by().map_err(doing("waiting for agents"))?,
+        Subprocess::VirtualTime => rashomon_virtual_time::serve().map_err(doing("starting programs"))?,
     }
     Ok(())
 }

@@ -9,6 +9,8 @@
 //! crates: the network, the clients, and the backends that run the nodes. [`rashomon_process`] defines the
 //! terms that they share. The small ones are the modules of this crate that come after `world`. The rest of
 //! the harness reaches the parts only through this crate.
+//!
+//! [`SimulatedProgram`] uses some of the same parts to run a program in the simulated world.
 
 #![forbid(unsafe_code)]
 
@@ -22,12 +24,15 @@ mod operations;
 mod suite;
 mod statistics;
 
+mod simulated;
+
 mod dispatch;
 
 #[cfg(test)]
 mod testing;
 
 pub use dispatch::run_subprocess;
+pub use simulated::SimulatedProgram;
 pub use statistics::Statistics;
 pub use world::LiveWorld;
 
@@ -49,3 +54,4 @@ pub use rashomon_sandbox::log_watch::{LogFindings, LogMatches, is_of_detector};
 pub use rashomon_sandbox::messages::Traps;
 pub use rashomon_sandbox::supervisor::{check_clocks, check_slow_disks, check_threads, holdable_calls};
 pub use rashomon_sandbox::{command, container, links};
+pub use rashomon_virtual_time::check as check_virtual_time;

@@ -11,6 +11,9 @@ use crate::{Machine, System};
 /// A message that explains why a world cannot inject some faults, and what the user can change to get them.
 type Unsupported = Cow<'static, str>;
 
+/// Why a program lacks a fault in virtual time.
+const REAL_TIME: &str = "only real time has it, with `test` or `explore`";
+
 /// Where a run happens.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Environment {
@@ -44,6 +47,8 @@ pub(crate) struct Capabilities {
     pub crash_points: Result<(), Unsupported>,
     /// The built-in faults that nodes cannot get, if the harness does not supervise their processes.
     pub refusals: Option<SmallMap<FaultKind, String>>,
+    /// Whether the nodes are processes in virtual time.
+    pub simulates_program: bool,
     pub environment: Environment,
     pub machine: Machine,
     /// See [`Measure::experiment`](crate::Measure::experiment).
@@ -67,6 +72,7 @@ impl Capabilities {
             )),
             crash_points: Err(Cow::Borrowed("only the disk of a program has them")),
             refusals: None,
+            simulates_program: false,
             environment: Environment::Simulation,
             machine: Machine::default(),
             is_experiment: false,
@@ -83,6 +89,9 @@ impl Capabilities {
         disk: Option<DiskKind>,
     ) -> Capabilities {
         let mut world = Capabilities { environment, machine, ..Capabilities::simulation() };
+        if environment == Environment::Simulation && system.conventions().uses_pipes {
+            return Capabilities { simulates_program: true, crash_points: Err(REAL_TIME.into()), ..world };
+        }
         if environment != Environment::Processes {
             return world;
         }
@@ -122,6 +131,11 @@ impl Capabilities {
     pub(crate) fn supports(&self, kind: FaultKind, of_clients: bool) -> Result<(), String> {
         if let Some(reason) = self.refusals.as_ref().and_then(|refusals| refusals.get(&kind)) {
             return Err(reason.clone());
+        }
+        let is_of_process =
+            matches!(kind, FaultKind::Kill | FaultKind::Restart | FaultKind::Pause | FaultKind::Clock);
+        if self.simulates_program && !is_of_process && !kind.is_link() {
+            return Err(REAL_TIME.to_owned());
         }
         let support = match kind.spec().needs {
             Need::Processes => &Ok(()),

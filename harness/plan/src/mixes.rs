@@ -14,6 +14,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::derives::JsonSchema;
 use crate::layers::{Layers, Origin, Sourced};
+use crate::support::Cluster;
 use crate::{Mode, Plan, PlanError, System};
 
 /// The default number of operations per second.
@@ -64,7 +65,8 @@ impl Mixes {
     pub const NONE: Mixes = Mixes { unpaced: false, gentle: false, recorded: Some(Vec::new()) };
 
     /// The mixes of a plan, and its default number of clients.
-    pub(super) fn resolve(layers: &Layers, system: &System, nodes: u16, is_measured: bool) -> (Mixes, usize) {
+    pub(super) fn resolve(layers: &Layers, cluster: Cluster<'_>, is_measured: bool) -> (Mixes, usize) {
+        let Cluster { system, nodes, world } = cluster;
         let mut mixes = layers.get(|fields| fields.mixes.clone()).value.unwrap_or_default();
         // A stored plan says whether its rate and its clients were defaults. Those of higher layers are not.
         for higher in layers.iter().take_while(|layer| layer.fields.mixes.is_none()) {
@@ -75,7 +77,8 @@ impl Mixes {
         if !system.kind.is_program() || is_measured {
             return (mixes, clients);
         }
-        mixes.unpaced |= !layers.get(|fields| fields.rate).origin.is_fixed();
+        // Computing takes no virtual time, so nothing would limit such a load.
+        mixes.unpaced |= !layers.get(|fields| fields.rate).origin.is_fixed() && !world.simulates_program;
         mixes.gentle |= layers.get(|fields| fields.concurrency).value.is_none() && clients < MIN_CLIENTS;
         (mixes, clients.max(MIN_CLIENTS))
     }

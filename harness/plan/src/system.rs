@@ -276,10 +276,10 @@ impl System {
         }
     }
 
-    /// Starts the system in virtual time.
+    /// Starts a system in Rust in virtual time.
     pub fn simulate(&self, config: Config) -> Result<SimWorld, WorldError> {
         let (SystemKind::Reference(system) | SystemKind::ReferenceAsBlackBox(system)) = &self.kind else {
-            let source = std::io::Error::other("it is a program; only reference systems can be simulated");
+            let source = std::io::Error::other("it is not written in Rust");
             return Err(WorldError::Io { context: "simulating the system".to_owned(), source });
         };
         SimWorld::start(system, config)

@@ -31,7 +31,8 @@ pub use execute::processes::{LOCAL_MACHINE, live, read_program, shell};
 pub use execute::{
     Finished, FinishedRun, RunError, RunWorld, ScriptedRun, Settings, SimulatedRun, Source, Transcript,
     before_stuck_exit, in_memory, in_world, in_wrapped_simulation, info, no_first_start_crash, not_run,
-    scheduled, scheduled_in, seeded, simulate, simulate_script, simulated, start_simulation,
+    only_in_real_time, scheduled, scheduled_in, seeded, simulate, simulate_script, simulated,
+    start_simulation,
 };
 pub use experience::{Experience, SearchRun};
 pub use host::{Host, VirtualHost};

@@ -21,6 +21,10 @@ pub struct Config {
     pub options: Map<String, Value>,
     /// The time limits and retries of clients.
     pub policy: Policy,
+    /// Whether a call may have more than one attempt.
+    pub retries: bool,
+    /// How long the process of a program may take to get ready while no fault is active.
+    pub start_timeout: Duration,
     /// The latencies of machines and the network.
     pub timing: Timing,
     /// Whether messages and records are encoded as JSON and decoded again, as on a real network and disk.
@@ -65,6 +69,8 @@ impl Config {
             bugs: Vec::new(),
             options: Map::new(),
             policy: Policy::default(),
+            retries: true,
+            start_timeout: Duration::from_secs(10),
             timing: Timing::default(),
             through_json: false,
             small_limits: false,

@@ -5,6 +5,8 @@
 //! clients by the core's outcome rules, and carries out the faults that the nemesis injects. Effects, kills
 //! and power failures follow the same rules as in the live world.
 //!
+//! The nodes are state machines in Rust, or the processes of a [`Program`].
+//!
 //! # Invariants
 //!
 //! - The same configuration and the same calls give the same events at the same times on any machine. Nothing
@@ -15,6 +17,7 @@
 //!   harness.
 
 mod config;
+mod program;
 
 mod disk;
 mod queue;
@@ -29,4 +32,5 @@ mod world;
 pub use config::{Config, Override, Timing, TimingError};
 pub use logs::with_node_log;
 pub use machine::NodeCounters;
+pub use program::{NodeClocks, Program, ProgramEffect};
 pub use world::{Network, SimWorld};

@@ -58,6 +58,8 @@ pub(crate) enum Input {
 pub(crate) enum ProcessState {
     /// Serving, unless paused.
     Running(Box<dyn AnyNode>),
+    /// A process of a program, which gets its first turn at the time `begins`.
+    Program { begins: Time, is_ready: bool },
     /// Not serving yet.
     Starting,
     /// Killed by a fault.
@@ -192,7 +194,7 @@ impl Machine {
     /// Whether there is a process.
     pub(crate) fn is_alive(&self) -> bool {
         match self.process {
-            ProcessState::Running(_) | ProcessState::Starting => true,
+            ProcessState::Running(_) | ProcessState::Program { .. } | ProcessState::Starting => true,
             ProcessState::Killed | ProcessState::Crashed(_) => false,
         }
     }
@@ -201,8 +203,14 @@ impl Machine {
     pub(crate) fn has_started(&self) -> bool {
         match self.process {
             ProcessState::Running(_) => true,
+            ProcessState::Program { is_ready, .. } => is_ready,
             ProcessState::Starting | ProcessState::Killed | ProcessState::Crashed(_) => false,
         }
+    }
+
+    /// Whether there is a process of a program. Its pipe takes input even while it starts or is paused.
+    pub(crate) fn runs_program(&self) -> bool {
+        matches!(self.process, ProcessState::Program { .. })
     }
 
     /// Why the node does not serve; `None` if it does.
@@ -210,9 +218,8 @@ impl Machine {
         match &self.process {
             ProcessState::Killed => Some("is not running".to_owned()),
             ProcessState::Crashed(reason) => Some(reason.clone()),
-            ProcessState::Running(_) | ProcessState::Starting if self.paused => Some("is paused".to_owned()),
-            ProcessState::Starting => Some("is not ready".to_owned()),
-            ProcessState::Running(_) => None,
+            _ if self.paused => Some("is paused".to_owned()),
+            _ => (!self.has_started()).then(|| "is not ready".to_owned()),
         }
     }
 

@@ -11,6 +11,7 @@
 mod definition;
 mod description;
 mod executable;
+mod simulation;
 mod installation;
 mod localhost;
 mod sources;

@@ -88,6 +88,7 @@ pub(crate) fn run(arguments: &DoctorArguments) -> Exit {
         fault_of_programs("syncs of programs", "slow-disk", rashomon_live::check_slow_disks()),
         fault_of_programs("clocks of programs", "clock", rashomon_live::check_clocks()),
         fault_of_programs("held threads", "preempt", rashomon_live::check_threads()),
+        virtual_time(),
         engine(),
         images,
         container_ids(),
@@ -257,6 +258,16 @@ fn container_flags() -> Option<Finding> {
         },
         note: "flags of `docker run` for all faults of programs; see `rashomon docs ci`",
     })
+}
+
+fn virtual_time() -> Finding {
+    let result = rashomon_live::check_virtual_time();
+    Finding {
+        what: "virtual time",
+        status: if result.is_ok() { Status::Ok } else { Status::Limited },
+        seen: result.err().unwrap_or_else(|| "programs can be simulated".to_owned()),
+        note: "`sim` for programs for Maelstrom; without it, `explore` searches in real time only",
+    }
 }
 
 fn engine() -> Finding {

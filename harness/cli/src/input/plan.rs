@@ -9,6 +9,7 @@ use rashomon_plan::{
 };
 use rashomon_results::CommandLine;
 use rashomon_run::{LOCAL_MACHINE, read_program};
+use rashomon_system_file::Program;
 
 use super::flags::PlanArguments;
 use super::words::conceal_settings;
@@ -48,8 +49,11 @@ pub(crate) fn read(
     flags.stretch |= environment == Environment::Processes && stretches_by_default();
     let system = flags.system.as_deref().or_else(|| file.as_ref()?.0.system.as_deref());
     let is_program = system.is_some_and(registry::is_program);
-    if let Some(name) = system.filter(|_| is_program && environment == Environment::Simulation) {
-        return Err(cannot_simulate(name));
+    let simulated_program =
+        system.filter(|_| is_program && environment == Environment::Simulation).map(str::to_owned);
+    // Reading such a program could need an image or a cluster.
+    if let Some(name) = simulated_program.as_deref().filter(|name| registry::is_server(name)) {
+        return Err(cannot_simulate(name, "it does not speak Maelstrom's protocol"));
     }
     for text in &arguments.set {
         let (name, value) =
@@ -65,6 +69,11 @@ pub(crate) fn read(
         }
     }
     let system = named_program(&flags, file.as_ref().map(|(file, ..)| file))?;
+    if let Some((name, system)) = simulated_program.zip(system.as_ref())
+        && let Some(reason) = system.kind.program().and_then(Program::simulation_obstacle)
+    {
+        return Err(cannot_simulate(&name, &reason));
+    }
     if let Some((file, origin, text)) = file.as_mut().filter(|_| path.is_some()) {
         let names = system.as_ref().map_or_default(|system| system.names());
         rashomon_plan::resolve_names(file, origin, text, names)?;
@@ -79,8 +88,8 @@ pub(crate) fn read(
     Ok(request.with_system(system).in_mode(mode).on(environment, LOCAL_MACHINE))
 }
 
-/// The error for a program in a simulation. It names the reference system that is a model of the program.
-fn cannot_simulate(program: &str) -> PlanError {
+/// The error for a program that cannot be simulated. It names the reference system that is a model of it.
+fn cannot_simulate(program: &str, reason: &str) -> PlanError {
     let name = program.split(':').next().unwrap_or(program);
     let model = match name {
         "etcd" => Some("raft"),
@@ -90,7 +99,7 @@ fn cannot_simulate(program: &str) -> PlanError {
         _ => name.strip_prefix("real-").filter(|model| registry::system(model).is_ok()),
     };
     let advice = model.map_or_default(|model| format!("; did you mean `{model}`, which is a model of it?"));
-    PlanError::of_flags(format!("{program} is a program; only reference systems can be simulated{advice}"))
+    PlanError::of_flags(format!("{program} cannot be simulated: {reason}{advice}"))
 }
 
 /// Loads the system that the flags or the plan file name, if it is an external program. Returns `None`

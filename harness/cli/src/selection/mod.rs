@@ -5,6 +5,7 @@
 
 mod candidates;
 mod member;
+mod virtual_time;
 mod workloads;
 
 use std::sync::atomic::AtomicBool;
@@ -25,6 +26,7 @@ use crate::output::results::Unfinished;
 use candidates::distinct_names;
 pub(crate) use candidates::{Candidate, SuiteArguments};
 pub(crate) use member::{Member, SeriesFlags, Verb};
+pub(crate) use virtual_time::{Simulated, continue_in_real_time};
 
 /// The systems of a command.
 pub(crate) struct Selection<'a> {

@@ -29,11 +29,13 @@ impl<T: Any + Clone + Debug + Send> Erased for T {
 }
 
 impl AnyValue {
-    pub(super) fn new(value: impl Any + Clone + Debug + Send) -> AnyValue {
+    /// Erases the type of a value.
+    pub fn new(value: impl Any + Clone + Debug + Send) -> AnyValue {
         AnyValue(Box::new(value))
     }
 
-    pub(super) fn get<T: Any>(&self) -> &T {
+    /// The value. Panics unless it has this type.
+    pub fn get<T: Any>(&self) -> &T {
         (&*self.0 as &dyn Any).downcast_ref().expect(OWN_TYPE)
     }
 

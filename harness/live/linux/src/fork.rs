@@ -3,7 +3,7 @@
 
 use std::fs;
 use std::io::{self, Read, Write};
-use std::panic::UnwindSafe;
+use std::panic::{AssertUnwindSafe, UnwindSafe};
 use std::time::{Duration, Instant};
 
 use rustix::process::{Pid, Signal, WaitOptions, kill_process, waitpid};
@@ -49,6 +49,21 @@ pub fn try_in_child(attempt: impl FnOnce() -> io::Result<()> + UnwindSafe) -> io
         Some((_, status)) if status.exit_status() == Some(0) => Ok(()),
         _ => Err(io::Error::other(reason?)),
     }
+}
+
+/// Starts a copy of this process, which exits with the status that `work` returns. The caller must wait for
+/// it.
+#[expect(unsafe_code, reason = "the standard library cannot fork without executing a program")]
+pub fn run_in_child(work: impl FnOnce() -> i32) -> io::Result<Pid> {
+    await_single_thread()?;
+    // SAFETY: This process has one thread, so the child inherits no lock that another thread holds.
+    let child = unsafe { libc::fork() };
+    if child == 0 {
+        let status = std::panic::catch_unwind(AssertUnwindSafe(work)).unwrap_or(1);
+        // SAFETY: It ends the child without running the parent's destructors.
+        unsafe { libc::_exit(status) }
+    }
+    Some(child).filter(|pid| *pid > 0).and_then(Pid::from_raw).ok_or_else(io::Error::last_os_error)
 }
 
 /// Enters a new user namespace with this `uid_map` and `gid_map`. A child writes the maps, since only a

@@ -79,7 +79,13 @@ pub fn isolate_shared_memory() -> io::Result<()> {
     unshare(UnshareFlags::NEWIPC)
 }
 
-fn mount_proc() -> io::Result<()> {
+/// Makes the next child of this process the first process of a new PID namespace.
+pub fn own_process_ids() -> io::Result<()> {
+    unshare(UnshareFlags::NEWPID)
+}
+
+/// Mounts the `/proc` of this process's PID namespace.
+pub fn mount_proc() -> io::Result<()> {
     const PROC: &CStr = c"proc";
     let flags = MountFlags::NOSUID | MountFlags::NODEV | MountFlags::NOEXEC;
     Ok(mount(PROC, c"/proc", PROC, flags, None)?)
@@ -103,4 +109,13 @@ pub(crate) fn new_user_namespace() -> io::Result<()> {
 pub fn set_host_name(name: &str) -> io::Result<()> {
     unshare(UnshareFlags::NEWUTS)?;
     Ok(rustix::system::sethostname(name.as_bytes())?)
+}
+
+/// Gives the programs that this process and its children execute the same addresses in every run. It also
+/// keeps `select` and `ppoll` from subtracting real time from their timeouts.
+#[expect(unsafe_code, reason = "rustix has no `personality`")]
+pub fn fix_addresses_and_timeouts() -> io::Result<()> {
+    let persona = (libc::ADDR_NO_RANDOMIZE | libc::STICKY_TIMEOUTS) as libc::c_ulong;
+    // SAFETY: The call takes only a number.
+    if unsafe { libc::personality(persona) } < 0 { Err(io::Error::last_os_error()) } else { Ok(()) }
 }

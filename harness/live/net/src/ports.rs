@@ -55,7 +55,7 @@ pub(crate) trait Ports: Debug + Send + 'static {
 
 /// The result of reading from a port.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Received {
+pub enum Received {
     /// A message of this link and length.
     Message(Link, usize),
     /// A message of this length that the harness sends to a node. No fault affects it.

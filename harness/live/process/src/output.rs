@@ -39,7 +39,7 @@ const MAX_INVALID: usize = 100;
 pub struct PipeReader {
     thread: JoinHandle<()>,
     ended: Receiver<()>,
-    last_lines: Arc<Mutex<VecDeque<String>>>,
+    last_lines: Arc<Mutex<LastLines>>,
 }
 
 impl PipeReader {
@@ -89,23 +89,11 @@ impl PipeReader {
         clock: Option<Clock>,
         watch: impl Fn(&str) + Send + 'static,
     ) -> io::Result<PipeReader> {
-        let mut frames = 0;
         PipeReader::start(pipe, LogFile::append(log, clock)?, false, move |lines, last| {
             for line in lines {
                 let text = String::from_utf8_lossy(line);
                 watch(&text);
-                let mut last = last.lock().unwrap_or_else(PoisonError::into_inner);
-                frames = if is_backtrace(&text) { frames + 1 } else { 0 };
-                if frames > BACKTRACE {
-                    // Drop lines from the middle of the backtrace, because some languages print the innermost
-                    // call first and others print it last.
-                    let middle = last.len() - BACKTRACE / 2;
-                    last.remove(middle);
-                    "  ...".clone_into(&mut last[middle]);
-                } else if last.len() == LAST_LINES {
-                    last.pop_front();
-                }
-                last.push_back(beginning(line));
+                last.lock().unwrap_or_else(PoisonError::into_inner).push(&text);
             }
         })
     }
@@ -114,9 +102,9 @@ impl PipeReader {
         mut pipe: impl Read + Send + 'static,
         mut file: LogFile,
         is_stdout: bool,
-        mut take: impl FnMut(&[&[u8]], &Mutex<VecDeque<String>>) + Send + 'static,
+        mut take: impl FnMut(&[&[u8]], &Mutex<LastLines>) + Send + 'static,
     ) -> io::Result<PipeReader> {
-        let last_lines = Arc::new(Mutex::new(VecDeque::new()));
+        let last_lines = Arc::<Mutex<LastLines>>::default();
         let shared = Arc::clone(&last_lines);
         let (ending, ended) = channel();
         let thread = std::thread::Builder::new().name("output".to_owned()).spawn(crate::logging::inherit(
@@ -168,14 +156,43 @@ impl PipeReader {
         // Nothing is ever sent. The channel only closes.
         let (Ok(()) | Err(RecvTimeoutError::Timeout | RecvTimeoutError::Disconnected)) =
             self.ended.recv_timeout(timeout);
-        // A program may have printed a token before a login made it known.
-        let lines = self.last_lines.lock().unwrap_or_else(PoisonError::into_inner);
-        lines.iter().map(|line| secrets::redact_known(line)).collect()
+        self.last_lines.lock().unwrap_or_else(PoisonError::into_inner).to_vec()
     }
 
     /// The thread, which ends with the pipe.
     pub fn into_thread(self) -> JoinHandle<()> {
         self.thread
+    }
+}
+
+/// The end of a log.
+#[derive(Debug, Default)]
+pub struct LastLines {
+    lines: VecDeque<String>,
+    /// How many lines of a backtrace have come in a row.
+    frames: usize,
+}
+
+impl LastLines {
+    /// Adds a line.
+    pub fn push(&mut self, line: &str) {
+        self.frames = if is_backtrace(line) { self.frames + 1 } else { 0 };
+        if self.frames > BACKTRACE {
+            // Drop lines from the middle of the backtrace, because some languages print the innermost call
+            // first and others print it last.
+            let middle = self.lines.len() - BACKTRACE / 2;
+            self.lines.remove(middle);
+            "  ...".clone_into(&mut self.lines[middle]);
+        } else if self.lines.len() == LAST_LINES {
+            self.lines.pop_front();
+        }
+        self.lines.push_back(beginning(line.as_bytes()));
+    }
+
+    /// The lines, without secrets.
+    pub fn to_vec(&self) -> Vec<String> {
+        // A program may have printed a token before a login made it known.
+        self.lines.iter().map(|line| secrets::redact_known(line)).collect()
     }
 }
 
@@ -218,7 +235,7 @@ impl LineSplitter {
     }
 
     /// Passes a last line without a line end to `take`.
-    pub(crate) fn end(&mut self, mut take: impl FnMut(&[&[u8]])) {
+    pub fn end(&mut self, mut take: impl FnMut(&[&[u8]])) {
         if !self.partial.is_empty() {
             take(&[&std::mem::take(&mut self.partial)]);
         }

@@ -35,6 +35,8 @@ pub enum Subprocess {
     Agent,
     /// Keeps the container of agents running.
     Standby,
+    /// Starts the programs of a run in virtual time, in namespaces that end with it.
+    VirtualTime,
 }
 
 impl Subprocess {
@@ -56,6 +58,7 @@ impl Subprocess {
             Subprocess::Exporter => ("exporter", None),
             Subprocess::Agent => ("agent", None),
             Subprocess::Standby => ("standby", None),
+            Subprocess::VirtualTime => ("virtual-time", None),
         };
         [KEYWORD.into(), name.into()].into_iter().chain(path.map(OsString::from)).collect()
     }
@@ -73,6 +76,7 @@ impl Subprocess {
             ("exporter", None) => Subprocess::Exporter,
             ("agent", None) => Subprocess::Agent,
             ("standby", None) => Subprocess::Standby,
+            ("virtual-time", None) => Subprocess::VirtualTime,
             _ => return None,
         })
     }
@@ -120,6 +124,7 @@ mod tests {
             Exporter,
             Subprocess::Agent,
             Subprocess::Standby,
+            Subprocess::VirtualTime,
         ] {
             assert_eq!(Subprocess::parse(kind.clone().arguments().into_iter()), Some(kind));
         }

@@ -15,6 +15,8 @@ use crate::{AdaptiveOptions, DEFAULT_KINDS, Nemesis, Plan, PlanFile, Random, Sys
 
 /// Minimum length of a run.
 const LENGTH: Duration = Duration::from_secs(30);
+/// The rates of a program in virtual time. Each request costs real time there, and waiting costs none.
+const SIMULATED_RATES: [u32; 3] = [10, 20, 50];
 
 /// Chooses the random plan of a seed, with the adaptive nemesis. `asked` is the plan without random choices.
 pub(crate) fn for_search(asked: &Plan) -> PlanFile {
@@ -37,7 +39,14 @@ pub(crate) fn for_search(asked: &Plan) -> PlanFile {
     };
     // Rare file operations, such as those of a snapshot, need many writes between two crashes.
     let least_rate = if crash_points && asked.nodes == 1 { 500 } else { 50 };
-    let is_busy = profile.has(Feature::HighLoad);
+    let is_busy = profile.has(Feature::HighLoad) && !world.simulates_program;
+    let rate = if world.simulates_program {
+        SIMULATED_RATES.choose(&mut asked.seed.split("rate").rng()).copied()
+    } else if is_busy {
+        Some(1000)
+    } else {
+        drawn.rate.max(Some(least_rate))
+    };
     let long_lives = Mix::default().with(MixOption::KeyLifetime, 2000);
     let has_default_isolation = asked.isolation.is_none()
         || asked.isolation == system.isolation.as_ref().and_then(|level| level.parse().ok());
@@ -45,7 +54,7 @@ pub(crate) fn for_search(asked: &Plan) -> PlanFile {
         version: 1,
         // A requested isolation level is tied to the workload.
         workload: if has_default_isolation { drawn.workload } else { None },
-        rate: if is_busy { Some(1000) } else { drawn.rate.max(Some(least_rate)) },
+        rate,
         // At least two clients per node: one that stays with the node during a fault, and one that moves on.
         concurrency: Some(
             usize::from(asked.nodes.max(3)) * if is_busy { 8 } else { rng.random_range(2..=4) },

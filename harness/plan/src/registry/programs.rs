@@ -58,3 +58,9 @@ pub fn programs(machine: Machine) -> Vec<System> {
         .map(|name| (machine.read_program)(name, &BTreeMap::new()).expect("a test reads all files"))
         .collect()
 }
+
+/// Whether `name` is a bundled system file or a Compose project. Both describe servers.
+pub fn is_server(name: &str) -> bool {
+    let (file, _) = split_variant(name);
+    is_compose(file) || names().any(|known| known == file)
+}

@@ -91,12 +91,12 @@ fn plan(
         .map_err(|reason| origin.error("nodes", reason))?;
 
     let measure = layers.iter().filter_map(|layer| layer.fields.measure).reduce(Measure::or);
-    let (mixes, usual_clients) = Mixes::resolve(layers, system, nodes, measure.is_some());
+    let cluster = Cluster { system, nodes, world: &world.capabilities };
+    let (mixes, usual_clients) = Mixes::resolve(layers, cluster, measure.is_some());
     let Sourced { value: concurrency, origin } = layers.get(|fields| fields.concurrency);
     let concurrency = concurrency.unwrap_or(usual_clients);
     check::concurrency(concurrency).map_err(|reason| origin.error("concurrency", reason))?;
 
-    let cluster = Cluster { system, nodes, world: &world.capabilities };
     let max_down = layers.get(|fields| fields.max_down).value;
     let nemesis = faults::nemesis(layers, cluster, &options, seed, mode)?;
     let nemesis = world.adapt(nemesis).with_max_down(max_down.unwrap_or_default());

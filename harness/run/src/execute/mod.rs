@@ -31,7 +31,7 @@ use crate::progress::{Event, Observer, Phase};
 use crate::trace::RunTrace;
 pub use error::RunError;
 pub use finished_run::FinishedRun;
-pub use notes::no_first_start_crash;
+pub use notes::{no_first_start_crash, only_in_real_time};
 use perform::{Performed, perform, write_plan};
 pub use scripted::{ScriptedRun, Transcript, simulate_script};
 pub use settings::Settings;

@@ -98,3 +98,13 @@ pub(super) fn with_seeded_bugs(info: RunInfo, plan: &Plan) -> RunInfo {
     let page = if seeded.is_empty() { None } else { places.iter().find_map(|path| path.canonicalize().ok()) };
     RunInfo { seeded, page: page.map(|path| path.display().to_string()), ..info }
 }
+
+/// What a simulation of this plan leaves to real time. `None` unless the system is a program.
+pub fn only_in_real_time(plan: &Plan) -> Option<Note> {
+    let faults = if plan.system.durable { "faults of disks, " } else { "" };
+    let text = format!(
+        "computing takes no virtual time, and threads change only at system calls. Only real time has overload, \
+         data races, {faults}held threads and stops"
+    );
+    plan.system.kind.is_program().then(|| Note::new(NoteKind::Scope, text))
+}

@@ -147,8 +147,9 @@ fn simulate_in_this_thread(
     interrupted: &AtomicBool,
 ) -> Result<SimulatedRun, WorldError> {
     let trace = if is_traced { MAX_TRACE_EVENTS } else { 0 };
-    let mut world = source.plan().system.simulate(Config { trace, ..config(source) })?;
-    let (run, schedule) = run_in_memory(source, &mut world, limits, observer, interrupted);
+    let mut world = start(source.plan(), Config { trace, ..config(source) })?;
+    let (mut run, schedule) = run_in_memory(source, &mut world, limits, observer, interrupted);
+    world.add_facts(&mut run.facts.record);
     let trace = world.take_trace();
     let network = world.finish()?.network;
     let verdict = judge(&run, None);
@@ -200,14 +201,22 @@ fn start_stored(
     settings: &Settings,
     trace: &RunTrace,
 ) -> Result<Box<dyn RunWorld>, WorldError> {
-    let system = &source.plan().system;
+    let plan = source.plan();
     if settings.no_trace {
-        return Ok(Box::new(system.simulate(config(source))?));
+        return Ok(Box::new(start(plan, config(source))?));
     }
-    let mut world = system.simulate(Config { trace: MAX_TRACE_EVENTS, logs: true, ..config(source) })?;
+    let mut world = start(plan, Config { trace: MAX_TRACE_EVENTS, logs: true, ..config(source) })?;
     let trace = trace.clone();
     world.trace_into(move |event| trace.record(event));
     Ok(Box::new(world))
+}
+
+fn start(plan: &Plan, config: Config) -> Result<SimWorld, WorldError> {
+    #[cfg(feature = "live")]
+    if let rashomon_plan::SystemKind::Program { program, .. } = &plan.system.kind {
+        return super::processes::simulated::start(plan, program, config);
+    }
+    plan.system.simulate(config)
 }
 
 pub(super) fn config(source: Source<'_>) -> Config {

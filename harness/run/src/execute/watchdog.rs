@@ -52,6 +52,10 @@ pub(super) fn watch<T>(
     observer: &mut dyn Observer,
     run: impl FnOnce(&mut dyn Observer) -> T,
 ) -> T {
+    // The scheduler of a program ends a process that is stuck, and does not blame the program for that.
+    if plan.system.kind.is_program() {
+        return run(observer);
+    }
     let stuck = |at| {
         let system = &plan.system.name;
         let seed = plan.seed.0;

@@ -84,6 +84,15 @@ impl RunWorld for SimWorld {
                 ..NodeReport::new(node)
             })
             .collect();
-        Ok(Finished { network: Network::new(counts.links, nodes), service_messages: None })
+        let service_messages = cfg_select! {
+            feature = "live" => super::processes::simulated::service_messages(self),
+            _ => None,
+        };
+        Ok(Finished { network: Network::new(counts.links, nodes), service_messages })
+    }
+
+    #[cfg(feature = "live")]
+    fn add_facts(&self, record: &mut Record) {
+        super::processes::simulated::add_facts(self, record);
     }
 }

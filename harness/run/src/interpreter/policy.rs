@@ -13,6 +13,8 @@ const SHELL_TIMEOUTS: u32 = 3;
 pub(crate) struct Policy<'a> {
     /// Whether a shell supplies the operations and faults.
     pub(crate) is_by_hand: bool,
+    /// Whether a schedule lists them, with those of the warm-up. Its times count from the start of the nodes.
+    pub(crate) is_listed: bool,
     /// The multiplier of the clients' timeouts in a shell.
     pub(crate) shell_timeouts: u32,
     /// Whether the run waits until requests succeed, and learns which nodes serve them.
@@ -66,14 +68,15 @@ pub(crate) enum Insight {
 }
 
 impl Policy<'_> {
-    pub(super) fn new(plan: &Plan, is_by_hand: bool) -> Policy<'_> {
+    pub(super) fn new(plan: &Plan, is_by_hand: bool, is_listed: bool) -> Policy<'_> {
         let kind = &plan.system.kind;
         let system_file = kind.external();
         let has_file = kind.is_program() && !plan.system.conventions().lacks_system_file;
         Policy {
             is_by_hand,
+            is_listed,
             shell_timeouts: if kind.is_program() { 1 } else { SHELL_TIMEOUTS },
-            warms_up: kind.is_black_box(),
+            warms_up: kind.is_black_box() && !is_listed,
             insight: match kind {
                 SystemKind::Reference(_) => Insight::Probes,
                 SystemKind::ReferenceAsBlackBox(_) => Insight::RequestedEvents,

@@ -41,6 +41,13 @@ const SERVICE_CAUSES: &[&str] = &[
     "statics, thread-locals or files that outlive a run",
 ];
 
+/// The usual causes in a program.
+const PROGRAM_CAUSES: &[&str] = &[
+    "the instructions `rdtsc` and `rdrand`, which read the real time and real entropy",
+    "files outside of its working folder that change, such as those in /proc, or the times of files",
+    "a thread that writes to a full pipe while another one runs",
+];
+
 /// The first difference between two runs of one seed. `Display` explains it in several lines.
 #[derive(Clone, Debug)]
 pub struct Difference {
@@ -126,7 +133,7 @@ impl Difference {
             seed: plan.seed.0,
             first,
             traced: Mismatch::find("traces", [&trace(), &trace()], as_json),
-            causes: CAUSES,
+            causes: if plan.system.kind.is_program() { PROGRAM_CAUSES } else { CAUSES },
         }
     }
 

@@ -13,7 +13,9 @@ use rashomon_plan::Plan;
 use rashomon_plan::draw::describe;
 use rashomon_results::{Case, Coverage, Note, NoteKind, RunInfo, RunVerdict, Shard, Status, Suite};
 use rashomon_run::progress::NoObserver;
-use rashomon_run::{FinishedRun, RunError, Settings, SimulatedRun, TimeBudget, info, not_run, simulated};
+use rashomon_run::{
+    FinishedRun, RunError, Settings, SimulatedRun, TimeBudget, info, not_run, only_in_real_time, simulated,
+};
 use serde_json::json;
 
 use crate::shrink::sim::{Kept, NotShrunk};
@@ -171,6 +173,8 @@ pub struct SeedResults {
     simplest: BTreeMap<String, SeedRun>,
     /// The invariants that every seed has skipped; `None` before the first seed.
     never_checked: Option<BTreeSet<&'static str>>,
+    /// What only real time has. `None` unless the system is a program.
+    real_time: Option<Note>,
     difference: Option<Difference>,
 }
 
@@ -189,6 +193,7 @@ impl SeedResults {
     /// Adds a seed to `sweep`.
     pub fn add(&mut self, sweep: &mut Sweep, seed: SeedRun) {
         sweep.cases.push(seed.case.clone());
+        self.real_time = self.real_time.take().or_else(|| only_in_real_time(&seed.plan));
         let skipped = seed.skipped_invariants();
         self.never_checked.get_or_insert_with(|| skipped.clone()).retain(|name| skipped.contains(name));
         if self.difference.is_none() {
@@ -213,8 +218,9 @@ impl SeedResults {
         allows_nondeterminism: bool,
         shrink: &Shrink<'_>,
     ) -> Result<SweepOutcome, RunError> {
-        let SeedResults { mut simplest, never_checked, mut difference } = self;
-        if !allows_nondeterminism {
+        let SeedResults { mut simplest, never_checked, real_time, mut difference } = self;
+        // The author of a program has not promised that it repeats.
+        if !allows_nondeterminism && real_time.is_none() {
             sweep.errors.extend(difference.iter().map(|difference| difference.note().text));
         }
         let mut suite = sweep.into_suite("sim", info, shard);
@@ -230,7 +236,7 @@ impl SeedResults {
             difference = difference.or(seed.difference);
             kept.push(run);
         }
-        suite.notes.extend(difference.iter().map(Difference::note));
+        suite.notes.extend(difference.iter().map(Difference::note).chain(real_time));
         suite.notes.extend(never_checked.into_iter().flatten().map(|name| {
             let text =
                 format!("the invariant {name} was never checked: each seed had pauses or wrong clocks");

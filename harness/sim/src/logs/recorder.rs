@@ -45,6 +45,14 @@ impl LogRecorder {
         result
     }
 
+    /// Adds a line of a program to the log of its node and to the trace.
+    pub(crate) fn add(&mut self, node: NodeId, now: Time, tracer: &mut Tracer, text: String) {
+        if self.source.is_some() {
+            tracer.record(|| TraceEvent::log(now, node, &text));
+            self.logs.entry(node).or_default().push(now, text);
+        }
+    }
+
     pub(crate) fn take(&mut self) -> SmallMap<NodeId, Vec<(Time, String)>> {
         std::mem::take(&mut self.logs).into_iter().map(|(node, log)| (node, log.finish())).collect()
     }

@@ -10,13 +10,13 @@
 
 use std::collections::BTreeMap;
 
-use rashomon_core::client::{Attempt, Attempts, Policy, Step};
+use rashomon_core::client::{Attempt, Attempts, Fallback, Policy, Step};
 use rashomon_core::erased::{AnyValue, NodeInput};
 use rashomon_core::rpc::{Body, Meaning, RpcError, parse_reply};
-use rashomon_core::{Call, Event, Link, NodeId, Seed, Ticket, Time, TraceEvent, plain_debug};
+use rashomon_core::{Call, Event, Link, NodeId, Seed, Ticket, Time, TraceEvent, Value, plain_debug};
 
 use super::network::fate_names;
-use super::{Scheduled, SimWorld};
+use super::{Code, Scheduled, SimWorld};
 use crate::machine::{ClientRequest, Input};
 
 /// The bit that marks the second copy of a duplicated request in its ticket, the id by which the node
@@ -26,7 +26,7 @@ const SECOND_COPY: u64 = 1 << 63;
 /// A call that has not ended.
 struct OpenCall {
     attempts: Attempts,
-    /// The request, parsed once for all attempts.
+    /// The request, parsed once for all attempts. For a program it is the body.
     request: Result<AnyValue, RpcError>,
     current: Option<CurrentAttempt>,
     /// Identifies the latest pause between two attempts, so that the timeouts of earlier attempts and pauses
@@ -74,10 +74,16 @@ impl Clients {
 impl SimWorld {
     pub(super) fn begin_call(&mut self, call: Call) {
         let Call { process, sequence, nodes, read_only, mut body, fallback, .. } = call;
-        body.insert("session".to_owned(), process.into());
-        body.insert("sequence".to_owned(), sequence.into());
+        let request = if self.code.is_program() {
+            Ok(AnyValue::new(body))
+        } else {
+            body.insert("session".to_owned(), process.into());
+            body.insert("sequence".to_owned(), sequence.into());
+            (self.code.system().parse_request)(body)
+        };
+        let fallback = if self.config.retries { fallback } else { Fallback::Never };
         let attempts = Attempts::new(self.clients.policy, nodes, read_only, self.now).with_fallback(fallback);
-        let open = OpenCall { attempts, request: (self.system.parse_request)(body), current: None, pause: 0 };
+        let open = OpenCall { attempts, request, current: None, pause: 0 };
         let before = self.clients.open.insert(process, open);
         assert!(before.is_none(), "process {process} has a call open already");
         self.continue_call(process);
@@ -99,6 +105,8 @@ impl SimWorld {
                     return;
                 }
                 Step::Finish(outcome) => {
+                    let hidden = open.attempts.hidden_error().filter(|_| self.code.is_program());
+                    self.events.extend(hidden.map(|reason| Event::Retried { process, reason }));
                     self.clients.open.remove(&process);
                     self.events.push_back(Event::Completion { process, outcome });
                 }
@@ -114,17 +122,19 @@ impl SimWorld {
         let mut arrivals = std::mem::take(&mut self.arrivals);
         let latency = self.config.timing.client;
         let seed = self.seeds.client.split_number(2 * attempt);
-        let fate = self.route(link, None, &mut arrivals, |_, copy| latency.draw(seed_of_copy(seed, copy)));
+        let fate = self.route(link, None, &mut arrivals, |_, _, copy| latency.draw(seed_of_copy(seed, copy)));
         if !self.clients.policy.sessions {
             // The connection removes duplicates, as TCP does. Only a client that retries sends a request
             // twice.
             arrivals.truncate(1);
         }
-        let machine = &mut self.machines[usize::from(node.0) - 1];
+        let position = self.position(node);
+        let machine = &mut self.machines[position];
         let reached = !arrivals.is_empty();
         machine.counters.missed += u64::from(machine.absent && reached);
         let refused = reached && !machine.has_started();
         let open = self.clients.open.get_mut(&process).expect("only an open call makes attempts");
+        let body = open.request.as_ref().ok().filter(|_| self.code.is_program()).map(AnyValue::get::<Body>);
         let at = self.now;
         let mut trace = |arrives| {
             self.tracer.record(|| TraceEvent::Request {
@@ -135,7 +145,10 @@ impl SimWorld {
                 arrives,
                 sequence: fate.sequence,
                 fate: fate_names(&self.config, link, &fate),
-                text: plain_debug(&open.request),
+                text: body.map_or_else(
+                    || plain_debug(&open.request),
+                    |body| Value::Object(body.clone()).to_string(),
+                ),
             });
         };
         if refused || !reached {
@@ -153,7 +166,11 @@ impl SimWorld {
                 Some(CurrentAttempt { number: attempt, node, open_copies: arrivals.len(), ended: false });
             self.clients.tickets.insert(attempt, process);
             for (arrives, ticket) in arrivals.iter().zip([attempt, attempt | SECOND_COPY]) {
-                let request = ClientRequest { ticket, request: open.request.clone() };
+                let request = match body {
+                    Some(body) => Ok(self.code.program().request(process, attempt, node, body)),
+                    None => open.request.clone(),
+                };
+                let request = ClientRequest { ticket, request };
                 self.queue.push(*arrives, Scheduled::Request(node, machine.incarnation, request));
             }
             self.queue.push(until, Scheduled::ClientTimeout(process, attempt));
@@ -167,6 +184,11 @@ impl SimWorld {
         // If the process has died, its connections were reset.
         if machine.incarnation != incarnation || !machine.has_started() {
             return;
+        }
+        if machine.runs_program()
+            && let Ok(message) = &request.request
+        {
+            return self.deliver_to_program(Link { from: NodeId::CLIENTS, to: node }, message);
         }
         if machine.paused {
             // If the buffer is full, the request is dropped and its client times out.
@@ -212,13 +234,14 @@ impl SimWorld {
         Ok(())
     }
 
-    fn answer(&mut self, node: NodeId, ticket: Ticket, end: &Attempt) {
+    /// Sends the answer of a node to its client. A program may answer a request that another node has got.
+    pub(super) fn answer(&mut self, node: NodeId, ticket: Ticket, end: &Attempt) {
         let attempt = attempt_of(ticket);
         let Some(process) = self.clients.tickets.get(&attempt).copied() else { return };
         let Some(current) = self.clients.open.get_mut(&process).and_then(|open| open.current.as_mut()) else {
             return;
         };
-        if current.number != attempt || current.node != node {
+        if current.number != attempt {
             return;
         }
         if matches!(end, Attempt::Error(error) if error.code.meaning() != Meaning::Indeterminate) {
@@ -244,7 +267,7 @@ impl SimWorld {
         let mut arrivals = std::mem::take(&mut self.arrivals);
         let latency = self.config.timing.client;
         let seed = self.seeds.client.split_number(2 * attempt + 1);
-        let fate = self.route(link, None, &mut arrivals, |_, copy| latency.draw(seed_of_copy(seed, copy)));
+        let fate = self.route(link, None, &mut arrivals, |_, _, copy| latency.draw(seed_of_copy(seed, copy)));
         let at = self.now;
         let mut trace = |arrives| {
             self.tracer.record(|| TraceEvent::Answer {
@@ -306,7 +329,10 @@ impl SimWorld {
             Some(current) if current.number == number => {
                 open.current = None;
                 self.clients.tickets.remove(&number);
-                open.attempts.ended(Attempt::Indeterminate("timed out".to_owned()));
+                open.attempts.ended(match &mut self.code {
+                    Code::Rust(_) => Attempt::Indeterminate("timed out".to_owned()),
+                    Code::Program(program) => program.give_up(process),
+                });
             }
             None if open.pause == number => {}
             Some(_) | None => return,

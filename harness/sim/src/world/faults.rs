@@ -1,5 +1,7 @@
 //! How faults act on the simulated nodes, disks, clocks and links.
 
+use std::time::Duration;
+
 use rashomon_core::switch::LinkRule;
 use rashomon_core::{
     DurationRange, EndCause, FaultActions, FaultId, FaultRecord, Killed, Link, NodeId, Skew, TRUE_RATE, Time,
@@ -29,14 +31,18 @@ impl FaultActions for SimWorld {
         }
         self.becomes_absent(node);
         self.reset_connections(node);
-        let encode = self.system.records.encode;
+        if self.code.is_program() {
+            self.code.program().kill(node);
+        }
         let at = self.now;
         let cause = if power_fails { EndCause::PowerFailed } else { EndCause::Killed };
         self.tracer.record(|| TraceEvent::End { at, node, cause });
         let mut rng = self.incarnation_seed(self.seeds.power_off, node).rng();
-        let machine = self.machine_mut(node);
+        let position = self.position(node);
+        let machine = &mut self.machines[position];
         machine.process = ProcessState::Killed;
         let lost_bytes = if power_fails {
+            let encode = |record: &_| (self.code.system().records.encode)(record);
             machine.disk.power_failed(&mut rng, |record| encode(record).map_or(1, |text| text.len() as u64))
         } else {
             machine.disk.process_died();
@@ -90,7 +96,11 @@ impl FaultActions for SimWorld {
     fn set_clock(&mut self, node: NodeId, skews: Vec<Skew>) {
         let now = self.now;
         self.machine_mut(node).set_clock(now, skews);
-        self.schedule_wake_up(node);
+        if self.code.is_program() {
+            self.wake_program_at(node, now);
+        } else {
+            self.schedule_wake_up(node);
+        }
     }
 
     fn missed(&self, node: NodeId) -> u64 {
@@ -120,9 +130,8 @@ impl SimWorld {
 
     /// Records that the node serves again.
     pub(super) fn returned(&mut self, node: NodeId) {
-        let machine = &mut self.machines[usize::from(node.0) - 1];
-        machine.absent = false;
-        self.faults.node_returned(node, machine.counters.missed);
+        self.machine_mut(node).absent = false;
+        self.faults.node_returned(node, self.machine(node).counters.missed);
     }
 
     /// Checks that no fault is active and every node serves. Lets processes that are starting finish first.
@@ -132,7 +141,8 @@ impl SimWorld {
         if !self.switch.is_clear() {
             return not_healed("a rule is still active on some links".to_owned());
         }
-        let until: Time = self.now + self.config.timing.boot.at_most;
+        let timeout = if self.code.is_program() { self.config.start_timeout } else { Duration::ZERO };
+        let until: Time = self.now + self.config.timing.boot.at_most + timeout;
         while self.machines.iter().any(|machine| machine.is_alive() && !machine.has_started())
             && self.advance(until)
         {}

@@ -1,9 +1,11 @@
 //! The cluster in virtual time.
 
 mod clients;
+mod code;
 mod faults;
 mod network;
 mod processes;
+mod programs;
 mod steps;
 
 use std::collections::VecDeque;
@@ -14,7 +16,7 @@ use rashomon_core::client::Attempt;
 use rashomon_core::erased::{AnyEffect, AnySystem, AnyValue};
 use rashomon_core::switch::{LinkCounts, Switch};
 use rashomon_core::{
-    AnyProbe, Breakpoints, Call, Disruption, Event, FaultId, FaultRecord, Impact, Inspection,
+    AnyProbe, Breakpoints, Call, Diagnostics, Disruption, Event, FaultId, FaultRecord, Impact, Inspection,
     Instrumentation, Link, MessageTrap, NodeId, Seed, Setup, SmallMap, Time, Trace, TraceEvent, Usage, World,
     WorldError, plain_debug,
 };
@@ -26,6 +28,7 @@ use crate::queue::Queue;
 use crate::stale_duplicates::StaleDuplicates;
 use crate::trace::Tracer;
 use clients::Clients;
+use code::Code;
 
 /// Maximum number of nodes of a cluster.
 const MAX_NODES: u16 = 1000;
@@ -52,6 +55,8 @@ enum Scheduled {
     Synced(NodeId, u32),
     /// A process has started.
     Boot(NodeId, u32),
+    /// The process of a program should be ready by now.
+    StartTimeout(NodeId, u32),
     /// An attempt ends. Holds the client process, the attempt number and the result.
     AttemptEnded(u64, u64, Attempt),
     /// An attempt times out or a pause ends. Holds the client process and the number of the attempt or pause.
@@ -75,7 +80,7 @@ struct Seeds {
 /// Everything happens in [`poll`](World::poll), which stops as soon as there is an event to return. So its
 /// caller sees every probe before any node gets its next input.
 pub struct SimWorld {
-    system: AnySystem,
+    code: Code,
     config: Config,
     setup: Setup,
     seeds: Seeds,
@@ -88,6 +93,8 @@ pub struct SimWorld {
     stale_duplicates: Option<StaleDuplicates>,
     clients: Clients,
     faults: FaultRecord,
+    /// When a fault was last healed.
+    last_heal: Time,
     /// One example of each kind of record that was synced so far; its position numbers the kind in
     /// [`Event::Sync`]. `None` if syncs are not reported.
     record_kinds: Option<Vec<AnyValue>>,
@@ -105,17 +112,29 @@ impl SimWorld {
     /// Starts every node at time zero. Returns an error if the configuration is invalid or a node does not
     /// start.
     pub fn start(system: &AnySystem, config: Config) -> Result<SimWorld, WorldError> {
-        let invalid = |reason: String| WorldError::Io {
-            context: "starting the cluster".to_owned(),
-            source: io::Error::other(reason),
-        };
         if config.nodes == 0 || config.nodes > MAX_NODES {
             return Err(invalid(format!("{} nodes; a simulated run has 1 to {MAX_NODES}", config.nodes)));
         }
-        config.timing.validate().map_err(|error| invalid(error.to_string()))?;
         let nodes = NodeId::first(config.nodes);
         let setup = Setup::new(&system.info, nodes.clone(), config.bugs.clone(), config.options.clone())
             .map_err(|error| invalid(error.to_string()))?;
+        let mut world = SimWorld::new(Code::Rust(Box::new(*system)), setup, config)?;
+        for node in nodes {
+            world.machine_mut(node).incarnation = 1;
+            world.boot(node);
+            if let Some(Event::Crash { node, report }) =
+                world.events.iter().find(|event| matches!(event, Event::Crash { .. }))
+            {
+                return Err(WorldError::Node { node: *node, reason: report.clone() });
+            }
+        }
+        Ok(world)
+    }
+
+    /// A world whose nodes have never been started.
+    fn new(code: Code, setup: Setup, config: Config) -> Result<SimWorld, WorldError> {
+        config.timing.validate().map_err(|error| invalid(error.to_string()))?;
+        let nodes = setup.nodes.clone();
         let seeds = Seeds {
             message: config.seed.split("message"),
             client: config.seed.split("client"),
@@ -125,8 +144,8 @@ impl SimWorld {
             resume: config.seed.split("resume"),
             node: config.seed.split("node"),
         };
-        let mut world = SimWorld {
-            system: *system,
+        Ok(SimWorld {
+            code,
             trap: MessageTrap::new(setup.roles.clone()),
             setup,
             seeds,
@@ -140,6 +159,7 @@ impl SimWorld {
                 .then(|| StaleDuplicates::new(config.seed.split("old copies"))),
             clients: Clients::new(config.policy),
             faults: FaultRecord::default(),
+            last_heal: Time::ZERO,
             record_kinds: None,
             reports_restarts: false,
             tracer: Tracer::new(config.trace),
@@ -147,17 +167,7 @@ impl SimWorld {
             effects: Vec::new(),
             arrivals: Vec::new(),
             config,
-        };
-        for node in nodes {
-            world.machine_mut(node).incarnation = 1;
-            world.boot(node);
-            if let Some(Event::Crash { node, report }) =
-                world.events.iter().find(|event| matches!(event, Event::Crash { .. }))
-            {
-                return Err(WorldError::Node { node: *node, reason: report.clone() });
-            }
-        }
-        Ok(world)
+        })
     }
 
     /// The current network counters.
@@ -190,12 +200,18 @@ impl SimWorld {
         self.machines.iter().map(|machine| machine.counters.steps).sum()
     }
 
+    /// The position of a node's machine. The numbers of nodes begin at 0 or at 1.
+    fn position(&self, node: NodeId) -> usize {
+        usize::from(node.0 - self.setup.nodes[0].0)
+    }
+
     fn machine(&self, node: NodeId) -> &Machine {
-        &self.machines[usize::from(node.0) - 1]
+        &self.machines[self.position(node)]
     }
 
     fn machine_mut(&mut self, node: NodeId) -> &mut Machine {
-        &mut self.machines[usize::from(node.0) - 1]
+        let position = self.position(node);
+        &mut self.machines[position]
     }
 
     /// Processes the next event in the queue. Returns false if there is none before `until`.
@@ -209,11 +225,16 @@ impl SimWorld {
             Scheduled::WakeUp(node) => self.wake_up(node),
             Scheduled::Synced(node, incarnation) => self.synced(node, incarnation),
             Scheduled::Boot(node, incarnation) => self.process_started(node, incarnation),
+            Scheduled::StartTimeout(node, incarnation) => self.start_timed_out(node, incarnation),
             Scheduled::AttemptEnded(process, attempt, end) => self.attempt_ended(process, attempt, end),
             Scheduled::ClientTimeout(process, number) => self.client_timeout(process, number),
         }
         true
     }
+}
+
+fn invalid(reason: String) -> WorldError {
+    WorldError::Io { context: "starting the cluster".to_owned(), source: io::Error::other(reason) }
 }
 
 impl World for SimWorld {
@@ -238,6 +259,7 @@ impl World for SimWorld {
     }
 
     fn heal(&mut self, id: FaultId) -> Result<Impact, WorldError> {
+        self.last_heal = self.now;
         FaultRecord::heal(self, id)
     }
 
@@ -253,6 +275,12 @@ impl World for SimWorld {
     fn running(&self) -> Vec<NodeId> {
         let running = self.machines.iter().filter(|machine| machine.is_alive() && !machine.paused);
         running.map(|machine| machine.node).collect()
+    }
+
+    fn ready(&self) -> Vec<NodeId> {
+        let mut nodes = self.running();
+        nodes.retain(|node| !self.code.is_program() || self.machine(*node).has_started());
+        nodes
     }
 
     fn poll(&mut self, until: Time) -> Option<Event> {
@@ -279,7 +307,19 @@ impl World for SimWorld {
     }
 
     fn inspection(&mut self) -> Result<&mut dyn Inspection, WorldError> {
-        Ok(self)
+        if self.code.is_program() {
+            Err(WorldError::Unsupported("inspect the state of a program"))
+        } else {
+            Ok(self)
+        }
+    }
+
+    fn diagnostics(&self) -> Result<&dyn Diagnostics, WorldError> {
+        if self.code.is_program() {
+            Ok(self)
+        } else {
+            Err(WorldError::Unsupported("read the output of nodes"))
+        }
     }
 }
 

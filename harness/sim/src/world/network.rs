@@ -5,11 +5,11 @@ use std::time::Duration;
 use rashomon_core::erased::{AnyValue, NodeInput};
 use rashomon_core::switch::Fate;
 use rashomon_core::{
-    Breakpoint, Breakpoints, Event, FaultId, FaultKind, Link, NodeId, Passage, Point, Time, TraceEvent,
+    Breakpoint, Breakpoints, Event, FaultId, FaultKind, Link, NodeId, Passage, Point, Seed, Time, TraceEvent,
     WorldError, is_transport, plain_debug,
 };
 
-use super::{Scheduled, SimWorld};
+use super::{Code, Scheduled, SimWorld};
 use crate::config::{Config, Override};
 use crate::machine::{Envelope, Input};
 
@@ -36,7 +36,7 @@ impl SimWorld {
             return Err(format!("the node sends to {to}, which is not another node of the cluster"));
         }
         let message = if self.config.through_json {
-            let bytes = (self.system.messages.encode)(&message)
+            let bytes = (self.code.system().messages.encode)(&message)
                 .map_err(|error| format!("a message cannot be written as JSON: {error}"))?;
             let text = || String::from_utf8_lossy(&bytes);
             if bytes.len() > MAX_MESSAGE {
@@ -49,17 +49,23 @@ impl SimWorld {
                 self.events.push_back(Event::BeyondLimit { node: from, reason });
                 return Ok(());
             }
-            (self.system.messages.decode)(&bytes).map_err(|error| {
+            (self.code.system().messages.decode)(&bytes).map_err(|error| {
                 format!("a message does not survive its own encoding: {error}: {}", text())
             })?
         } else {
             message
         };
-        let link = Link { from, to };
+        self.send_on(Link { from, to }, message);
+        Ok(())
+    }
+
+    /// Passes a message to the breakpoints, and then to the switch.
+    pub(super) fn send_on(&mut self, link: Link, message: AnyValue) {
+        let from = link.from;
         let incarnation = self.machine(from).incarnation;
         // The switch assigns the sequence number.
         let envelope = Envelope { from, incarnation, sequence: 0, message };
-        let kind = || (self.system.message_kind)(&envelope.message);
+        let kind = || self.code.kind(&envelope.message);
         match self.trap.route(self.now, link, incarnation, kind, || envelope.clone()) {
             Passage::Pass => self.transmit(link, envelope),
             Passage::Drop => self.discard(link, envelope),
@@ -68,7 +74,6 @@ impl SimWorld {
                 self.events.push_back(Event::Point { node, point: Box::new(Point::Message(point)) });
             }
         }
-        Ok(())
     }
 
     /// Drops a message that a crash at a breakpoint has hit.
@@ -82,13 +87,16 @@ impl SimWorld {
     fn transmit(&mut self, link: Link, envelope: Envelope) {
         let to = link.to;
         let mut arrivals = std::mem::take(&mut self.arrivals);
-        let number = u64::from(link.from.0) << 16 | u64::from(link.to.0);
-        let latency = self.config.timing.message;
-        let seed = self.seeds.message.split_number(number);
-        let name = self.switch.needs_names().then(|| (self.system.message_kind)(&envelope.message));
-        let fate = self.route(link, name.as_deref(), &mut arrivals, |sequence, copy| {
-            latency.draw(seed.split_number(sequence).split_number(copy))
-        });
+        let name = self.switch.needs_names().then(|| self.code.kind(&envelope.message));
+        let fate =
+            self.route(link, name.as_deref(), &mut arrivals, |world, sequence, copy| match &world.code {
+                Code::Rust(_) => world
+                    .config
+                    .timing
+                    .message
+                    .draw(world.seed_of_link(link).split_number(sequence).split_number(copy)),
+                Code::Program(program) => world.latency_of_pipe(link) + program.latency(link, sequence),
+            });
         let envelope = Envelope { sequence: fate.sequence, ..envelope };
         let is_duplicated = arrivals.len() == 2;
         let old = self.stale_duplicates.as_mut().and_then(|old| old.exchange(link, &envelope, is_duplicated));
@@ -108,6 +116,11 @@ impl SimWorld {
         self.arrivals = arrivals;
     }
 
+    /// The seed for the latencies of a link.
+    pub(super) fn seed_of_link(&self, link: Link) -> Seed {
+        self.seeds.message.split_number(u64::from(link.from.0) << 16 | u64::from(link.to.0))
+    }
+
     fn trace_message(
         &mut self,
         link: Link,
@@ -117,17 +130,18 @@ impl SimWorld {
     ) {
         let at = self.now;
         self.tracer.record(|| {
-            let kind = (self.system.message_kind)(&envelope.message);
+            let kind = self.code.kind(&envelope.message);
+            let (text, reply) = self.code.describe(&envelope.message);
             TraceEvent::Message {
                 at,
                 link,
                 sequence: envelope.sequence,
                 arrivals: arrivals.to_vec(),
                 fate: fate(&self.config),
-                reply: false,
-                transport: is_transport(&kind),
+                reply,
+                transport: !self.code.is_program() && is_transport(&kind),
                 kind,
-                text: plain_debug(&envelope.message),
+                text,
             }
         });
     }
@@ -141,10 +155,9 @@ impl SimWorld {
         link: Link,
         name: Option<&str>,
         arrivals: &mut Vec<Time>,
-        latency: impl Fn(u64, u64) -> Duration,
+        latency: impl Fn(&SimWorld, u64, u64) -> Duration,
     ) -> Fate {
         let fate = self.switch.route_named(self.now, link, TYPICAL_BYTES, name);
-        let latency = |copy| latency(fate.sequence, copy);
         arrivals.clear();
         match self.config.overrides.get(&(link, fate.sequence)) {
             Some(Override::Drop) => {}
@@ -152,11 +165,11 @@ impl SimWorld {
             Some(Override::Deliver(latency)) => {
                 arrivals.push(self.now + (*latency).max(Duration::from_nanos(1)));
             }
-            Some(Override::Pass) => arrivals.push(self.now + latency(0)),
+            Some(Override::Pass) => arrivals.push(self.now + latency(self, fate.sequence, 0)),
             None => {
                 for (copy, delivery) in (0..).zip(&fate.deliveries) {
                     if delivery.flip.is_none() {
-                        arrivals.push(delivery.at + latency(copy));
+                        arrivals.push(delivery.at + latency(self, fate.sequence, copy));
                     } else if link.to != NodeId::CLIENTS {
                         // The receiver drops a corrupted message because of its checksum.
                         let machine = self.machine_mut(link.to);
@@ -174,6 +187,9 @@ impl SimWorld {
         machine.counters.missed += u64::from(machine.absent);
         let link = Link { from: envelope.from, to };
         let sequence = envelope.sequence;
+        if machine.runs_program() {
+            return self.deliver_to_program(link, &envelope.message);
+        }
         if !machine.has_started() {
             return self.undelivered(link, sequence, "the node was down");
         }

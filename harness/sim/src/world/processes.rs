@@ -16,7 +16,11 @@ impl SimWorld {
         let incarnation = machine.incarnation;
         let key = self.incarnation_seed(self.seeds.boot, node);
         let duration = self.config.timing.boot.draw(key);
-        self.queue.push(self.now + duration, Scheduled::Boot(node, incarnation));
+        if self.code.is_program() {
+            self.launch_program(node, self.now + duration);
+        } else {
+            self.queue.push(self.now + duration, Scheduled::Boot(node, incarnation));
+        }
     }
 
     /// Derives a seed that is different for each node and for each of its restarts.
@@ -42,7 +46,7 @@ impl SimWorld {
         let setup = self.setup.of(node);
         let rng = self.incarnation_seed(self.seeds.node, node).rng();
         let through_json = self.config.through_json;
-        let codec = self.system.records;
+        let codec = self.code.system().records;
         let machine = self.machine_mut(node);
         machine.rng = rng;
         let records = if through_json {
@@ -63,7 +67,8 @@ impl SimWorld {
         };
         let at = self.now;
         let incarnation = self.machine(node).incarnation;
-        let boot = || (self.system.boot)(&setup, incarnation, records).map_err(|error| error.to_string());
+        let boot =
+            || (self.code.system().boot)(&setup, incarnation, records).map_err(|error| error.to_string());
         match self.logs.record(node, at, &mut self.tracer, || panics::catch(boot)).flatten() {
             Ok(state) => {
                 self.tracer.record(|| TraceEvent::Boot { at, node, incarnation });
@@ -83,14 +88,22 @@ impl SimWorld {
 
     /// Handles a process that exits by itself.
     pub(super) fn crash(&mut self, node: NodeId, report: String) {
+        self.keep_down(node, EndCause::Crashed(report.clone()), &report);
+        self.events.push_back(Event::Crash { node, report });
+    }
+
+    /// Ends a process for good, although no fault has killed it.
+    pub(super) fn keep_down(&mut self, node: NodeId, cause: EndCause, reason: &str) {
         self.reset_connections(node);
+        if self.code.is_program() {
+            self.code.program().kill(node);
+        }
         let at = self.now;
-        self.tracer.record(|| TraceEvent::End { at, node, cause: EndCause::Crashed(report.clone()) });
+        self.tracer.record(|| TraceEvent::End { at, node, cause });
         let machine = self.machine_mut(node);
-        machine.process = ProcessState::Crashed(report.clone());
+        machine.process = ProcessState::Crashed(reason.to_owned());
         machine.disk.process_died();
         machine.clear();
-        self.events.push_back(Event::Crash { node, report });
     }
 
     /// A sync ends. A paused process gets the result when it continues.
@@ -118,7 +131,12 @@ impl SimWorld {
     pub(super) fn wake_up(&mut self, node: NodeId) {
         let now = self.now;
         let machine = self.machine_mut(node);
-        if machine.expects_wake_up(now) && machine.has_started() && !machine.paused {
+        if !machine.expects_wake_up(now) {
+            return;
+        }
+        if machine.runs_program() {
+            self.run_program(node);
+        } else if machine.has_started() && !machine.paused {
             self.fire_timers(node);
         }
     }
@@ -128,6 +146,9 @@ impl SimWorld {
     pub(super) fn resume(&mut self, node: NodeId) {
         let at = self.now;
         self.tracer.record(|| TraceEvent::Resumed { at, node });
+        if self.code.is_program() {
+            return self.run_program(node);
+        }
         let key = self.seeds.resume.split_number(node.0.into()).split_number(self.now.0);
         let timers_first = key.0.is_multiple_of(2);
         if timers_first && self.machine(node).has_started() {

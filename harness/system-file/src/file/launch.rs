@@ -260,6 +260,16 @@ impl ProcessSpec {
         })
     }
 
+    /// The command that starts the node with this index in its role.
+    pub fn command_of_start(&self, is_first_start: bool, index: u16) -> &CommandTemplate {
+        let special = match (is_first_start, index) {
+            (false, _) => self.restart_command.as_ref(),
+            (true, 0) => self.first_command.as_ref(),
+            (true, _) => None,
+        };
+        special.unwrap_or(&self.command)
+    }
+
     pub(crate) fn commands(&self) -> impl Iterator<Item = &CommandTemplate> {
         std::iter::once(&self.command)
             .chain(&self.first_command)

@@ -82,6 +82,9 @@ impl Design {
         let mut remarks = String::new();
         remarks
             .extend(untested::listed(&impossible).iter().map(|(_, text)| format!(" Not possible: {text}.")));
+        if arguments.sim && runs.iter().any(|run| run.plan.system.kind.is_program()) {
+            remarks += " Computing takes no time here, so latencies show only messages, timers and syncs.";
+        }
         if arguments.sim
             && (arguments.varies("rate") || arguments.varies("concurrency") || runs[0].plan.rate == 0)
         {

@@ -55,7 +55,7 @@ pub(crate) struct CompareArguments {
     /// used together, then the second values, and so on.
     #[arg(long, value_name = "NAME=A,B,C", value_parser = variable)]
     pub(crate) vary: Vec<(String, Vec<String>)>,
-    /// Run reference systems in virtual time.
+    /// Run reference systems or programs for Maelstrom in virtual time, where computing takes no time.
     #[arg(long, conflicts_with = "fabric")]
     pub(crate) sim: bool,
     /// Repeat every run with this many seeds, starting at --seed or 0. At least five are needed to tell a

@@ -21,7 +21,9 @@ use super::wrong;
 use crate::driver::Driver;
 use crate::input::flags::{BudgetArguments, PlanArguments};
 use crate::output::progress;
-use crate::selection::{Member, SeriesFlags, SuiteArguments, Verb, anomalies_by_design, run_expecting};
+use crate::selection::{
+    Member, SeriesFlags, SuiteArguments, Verb, anomalies_by_design, continue_in_real_time, run_expecting,
+};
 
 /// Without `--search`, a simulation has a fixed number of seeds, so that its result repeats.
 const SIMULATED_SEEDS: u64 = 200;
@@ -108,7 +110,7 @@ impl<'a> Searches<'a> {
             } else {
                 let time = self.budget.text().unwrap_or_default();
                 bar.suspend(|| errln!("searching {} for bugs, for {time}", subject(condition)));
-                column.explore()
+                column.explore(cores)
             };
             sweep.required = sweep.required.max(1);
             let info = column.driver.suite_info(&member.first, &member.command_of_all(&column.series));
@@ -223,7 +225,13 @@ impl ColumnSearch<'_> {
         sweep
     }
 
-    fn explore(&self) -> Sweep {
+    fn explore(&self, cores: usize) -> Sweep {
+        let log = |text: &str| errln!("  {text}");
+        let simulated = self.member.search_in_virtual_time(&self.driver, cores, Stop::AtViolation, &log);
+        continue_in_real_time(simulated.sweep, || self.explore_in_real_time())
+    }
+
+    fn explore_in_real_time(&self) -> Sweep {
         let ColumnSearch { member, series, driver } = self;
         let exploration = Exploration {
             runner: self,

@@ -27,13 +27,18 @@ use crate::output::progress;
 use crate::output::results::{
     Highlights, Unfinished, conclude_suite, print, print_paragraph, sort_by_finding,
 };
-use crate::selection::{Member, Selection, SeriesFlags, SuiteArguments, Verb, can_overlap};
+use crate::selection::{
+    Member, Selection, SeriesFlags, Simulated, SuiteArguments, Verb, can_overlap, continue_in_real_time,
+};
 
 /// Search for bugs in real processes, with random workloads, loads and faults.
 ///
 /// Each seed makes its own random choices, except for the values that you set with flags or in the
 /// `[defaults]` of a system file. Faults target the leader, and last until the system has reacted. If a run
 /// fails, `rashomon shrink RUN` reduces it to a small plan.
+///
+/// A program for Maelstrom is first searched in virtual time, for two thirds of the budget, unless --seeds is
+/// given.
 #[derive(Debug, Args)]
 #[command(mut_arg("budget", |flag| flag.default_value("10m")))]
 #[command(after_help = "\
@@ -79,6 +84,8 @@ struct Explore<'a> {
     /// The position of the system in the selection.
     system: usize,
     driver: Driver,
+    /// How many seeds are simulated at once.
+    cores: usize,
     view: &'a progress::SuiteView,
     experience: Experience,
 }
@@ -157,11 +164,15 @@ pub(crate) fn run(arguments: &ExploreArguments) -> Result<Exit, CommandError> {
     let shares = shares.map(|time| Shares::new(time, out, waiting.len())).transpose();
     let shares = shares.map_err(|error| CommandError::harness(&format!("{}: {error}", out.display())))?;
     let view = progress::SuiteView::start("runs", None, arguments.budget.budget);
+    let cores = arguments
+        .jobs
+        .map_or_else(|| std::thread::available_parallelism().map_or(1, usize::from), usize::from);
     let explore = |system: usize, driver| Explore {
         arguments,
         selection: &selection,
         system,
         driver,
+        cores: (cores / lanes).max(1),
         view: &view,
         experience: Experience::default(),
     };
@@ -276,14 +287,37 @@ impl Explore<'_> {
         Part { suite, results, experience: self.experience, span: start..Instant::now(), excess }
     }
 
-    /// Runs one seed after another. If it `is_adaptive`, the machine's load decides how many run at once.
+    /// Searches in virtual time if that is possible, and then in real time.
     fn search(&self, is_adaptive: bool) -> (Sweep, Results) {
+        let log = |text: &str| {
+            let text = self.selection.case_name(self.system, text);
+            self.view.print(format!("{:4} s  {text}", self.driver.elapsed().as_secs()));
+        };
+        let Simulated { sweep, runs, notes } =
+            self.member().search_in_virtual_time(&self.driver, self.cores, self.campaign().stop, &log);
+        let mut results = Results::default();
+        results.highlights.notes = notes;
+        runs.into_iter().for_each(|run| self.collect(run, &mut results));
+        (continue_in_real_time(sweep, || self.search_in_real_time(is_adaptive, &mut results)), results)
+    }
+
+    fn collect(&self, run: FinishedRun, results: &mut Results) {
+        if self.arguments.output.prints_each_run() {
+            print(&run);
+        }
+        results.add(run);
+    }
+
+    /// Runs one seed after another. If it `is_adaptive`, the machine's load decides how many run at once.
+    fn search_in_real_time(&self, is_adaptive: bool, results: &mut Results) -> Sweep {
         let Explore { arguments, driver, .. } = self;
         let member @ Member { first, .. } = self.member();
         let limits =
             if first.bypasses_harness() && !first.is_exclusive() { " (without network faults)" } else { "" };
         let time = match driver.shared.budget.left() {
-            Some(share) if self.selection.is_several() => format!("{:.0}s", share.as_secs_f64()),
+            Some(share) if self.selection.is_several() || member.is_exercise() => {
+                format!("{:.0}s", share.as_secs_f64())
+            }
             Some(_) | None => arguments.budget.text().unwrap_or_default(),
         };
         let Values { system, seed, fabric, .. } = &**first;
@@ -299,13 +333,9 @@ impl Explore<'_> {
         let plans = |turn: Turn| {
             member.plan(&self.selection.flags, turn).map_err(|error| format!("seed {}: {error}", turn.seed))
         };
-        let mut results = Results::default();
         let (sweep, error) = search.run(first, plans, |outcome| {
             if let Ok(run) = outcome {
-                if arguments.output.prints_each_run() {
-                    print(&run);
-                }
-                results.add(run);
+                self.collect(run, results);
             }
             self.view.count_case();
         });
@@ -314,7 +344,7 @@ impl Explore<'_> {
         }
         results.error =
             error.map(|error| (if error.is_usage { Exit::Usage } else { Exit::Harness }, error.text));
-        (sweep, results)
+        sweep
     }
 
     /// Returns the suite of this system.

@@ -2,6 +2,7 @@
 
 mod bug_report;
 mod runner;
+mod simulated;
 
 use std::fmt;
 use std::path::{Path, PathBuf};
@@ -26,6 +27,8 @@ use runner::LiveRunner;
 /// This removes faults, time and clients while the same checker still finds the same kind of anomaly. Ctrl-C
 /// keeps the best plan so far. Exits 0 if the plan failed again in fresh runs, and 2 if not, or if the
 /// failure did not repeat.
+///
+/// A failure that a program had in virtual time is shrunk there, as by `sim`.
 #[derive(Debug, Args)]
 #[command(after_help = "\
 Examples:
@@ -38,9 +41,9 @@ pub(crate) struct ShrinkArguments {
     /// The time for shrinking, and for measuring how often the result fails. Runs in progress may end later.
     #[arg(long, value_name = "TIME", default_value = "10m", value_parser = rashomon_plan::parse_time)]
     pub(crate) budget: Duration,
-    /// How many runs execute at once. Each has its own processes, and they compete for the cores.
-    #[arg(long, short = 'j', value_name = "J", default_value_t = 1, value_parser = clap::value_parser!(u16).range(1..))]
-    pub(crate) jobs: u16,
+    /// How many runs execute at once. They compete for the cores [default: 1, or one per core in virtual time].
+    #[arg(long, short = 'j', value_name = "J", value_parser = clap::value_parser!(u16).range(1..))]
+    pub(crate) jobs: Option<u16>,
     /// Reject a set of faults after this many runs without the failure. A rare failure needs more.
     #[arg(long, value_name = "N", default_value_t = 2, value_parser = clap::value_parser!(u16).range(1..))]
     pub(crate) max_misses: u16,
@@ -57,14 +60,18 @@ pub(crate) struct ShrinkArguments {
 
 pub(crate) fn run(arguments: &ShrinkArguments) -> Result<Exit, CommandError> {
     let run = resolved(&arguments.run);
+    let out = arguments.out.clone().unwrap_or_else(|| run.join("shrunk"));
+    if let Some(command) = simulated::command_of(&run) {
+        claim_folder_of_runs(&out)?;
+        return simulated::shrink(arguments, &run, &command, &out);
+    }
     let original = Original::read(&run, |note| errln!("note: {note}"))?;
     let system = &original.plan.system;
-    let out = arguments.out.clone().unwrap_or_else(|| run.join("shrunk"));
     claim_folder_of_runs(&out)?;
     claim_files(&out, &OwnFile::OF_SHRINK)?;
     let file = out.join(OwnFile::ShrunkPlan.name());
-    let mut driver =
-        Driver::start(Environment::Processes, [&original.plan], &out)?.with_jobs(arguments.jobs.into());
+    let mut driver = Driver::start(Environment::Processes, [&original.plan], &out)?
+        .with_jobs(arguments.jobs.map_or(1, usize::from));
     driver.shared.use_known = original.use_known;
     let budget = Budget {
         time: arguments.budget,

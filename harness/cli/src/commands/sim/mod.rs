@@ -1,9 +1,8 @@
 //! `rashomon sim`: runs a plan in virtual time, for one seed or for many.
 
-mod shrink;
+pub(crate) mod shrink;
 
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::mpsc::channel;
 use std::time::Duration;
 
 use clap::Args;
@@ -28,6 +27,8 @@ use crate::selection::{Selection, SeriesFlags, SuiteArguments, Verb};
 
 /// Run a system in virtual time: many seeds, or one that is repeated bit for bit.
 ///
+/// The system is a reference system, or a program for Maelstrom in any language.
+///
 /// Each seed randomly chooses its own faults, rates, sizes and latencies, except for the values that you set.
 /// A single run with --plan varies nothing, and has the defaults of `test`. The first invalid run is shrunk
 /// to the fewest faults, operations and lost messages that fail in the same way. Its report shows them in a
@@ -37,6 +38,7 @@ use crate::selection::{Selection, SeriesFlags, SuiteArguments, Verb};
 Examples:
   rashomon sim raft --seeds 1000
   rashomon sim raft --budget 1m
+  rashomon sim ./raft.py --budget 1m
   rashomon sim consensus --seeds 100
   rashomon sim --all --budget 10m --baseline yesterday
   rashomon sim raft --seeds 1000 --shard 1/4 --junit junit.xml
@@ -92,7 +94,7 @@ pub(crate) fn run(arguments: &SimArguments) -> Result<Exit, CommandError> {
         }
         let plan = &schedule.plan;
         let baseline = arguments.suite.read_baseline(&[(plan.system.argument(), &plan.system.name)])?;
-        let driver = start_driver(arguments, plan)?;
+        let driver = start_driver(arguments, [plan])?;
         let settings = driver.settings(plan, &plan::command_as_given("sim", plan, &arguments.plan));
         let outcome = rashomon_run::scheduled(&schedule, &settings, &mut NoObserver, &driver.interrupted);
         return Ok(conclude_since(
@@ -120,8 +122,9 @@ pub(crate) fn run(arguments: &SimArguments) -> Result<Exit, CommandError> {
             .with_switch("--allow-nondeterminism", arguments.allow_nondeterminism),
     })?;
     let plan = &selection.members[0].first;
-    let mut driver = start_driver(arguments, plan)?;
+    let mut driver = start_driver(arguments, selection.plans())?;
     driver.shared.budget = budget;
+    driver.shared.notes.extend(rashomon_run::only_in_real_time(plan).filter(|_| !selection.is_several()));
     // Nodes check their options when they start. A single run reports that as a usage error.
     let starts = || rashomon_run::in_memory(plan, driver.shared.limits, &AtomicBool::new(true)).is_ok();
     if selection.is_several() || is_sweep && starts() {
@@ -136,8 +139,11 @@ pub(crate) fn run(arguments: &SimArguments) -> Result<Exit, CommandError> {
     Ok(one(arguments, plan, &driver, selection.baseline.clone()))
 }
 
-fn start_driver(arguments: &SimArguments, plan: &Plan) -> Result<Driver, CommandError> {
-    let mut driver = Driver::for_plan(Environment::Simulation, plan, &arguments.output)?;
+fn start_driver<'a>(
+    arguments: &SimArguments,
+    plans: impl IntoIterator<Item = &'a Plan>,
+) -> Result<Driver, CommandError> {
+    let mut driver = Driver::for_plans(Environment::Simulation, plans, &arguments.output)?;
     driver.shared.no_trace = arguments.no_trace;
     let cores = std::thread::available_parallelism().map_or(1, usize::from);
     Ok(driver.with_jobs(arguments.jobs.map_or(cores, usize::from)))
@@ -177,10 +183,10 @@ fn run_seeds(
     arguments: &SimArguments,
     selection: &Selection<'_>,
     driver: &Driver,
+    is_late: &AtomicBool,
 ) -> Vec<(Sweep, SeedResults)> {
     let asked = selection.runs();
     let view = progress::SuiteView::start("seeds", asked, arguments.budget.budget);
-    let is_late = AtomicBool::new(false);
     let begin = |turn: Turn| (turn.number == 0 || !is_late.load(Ordering::Relaxed)).then_some(());
     let execute = |turn: Turn, ()| {
         let member = &selection.members[turn.system];
@@ -191,7 +197,7 @@ fn run_seeds(
             driver.settings(&plan, &member.command(&selection.flags, &plan).with_each("--seeds", sweep));
         let expected = selection.expected(&plan);
         let _running = view.begin(&selection.case_name(turn.system, &seed_name(turn.seed)));
-        let run = SeedRun::unless(&is_late, &driver.shared.budget, plan, settings, turn.number == 0);
+        let run = SeedRun::unless(is_late, &driver.shared.budget, plan, settings, turn.number == 0);
         if let Some(expected) = expected { run.map(|run| run.expecting(expected)) } else { run }
     };
     let mut results: Vec<SeedResults> = selection.members.iter().map(|_| SeedResults::default()).collect();
@@ -221,24 +227,9 @@ fn run_seeds(
         results[system].add(sweep, run);
     };
     let stop = if arguments.keep_going { Stop::Never } else { Stop::AtFailure };
-    let sweeps = with_alarm(driver.shared.budget.left_before_report(), &is_late, || {
-        driver.campaign(selection.seeds(), stop).run(begin, execute, record)
-    });
+    let sweeps = driver.campaign(selection.seeds(), stop).run(begin, execute, record);
     view.finish();
     sweeps.into_iter().zip(results).collect()
-}
-
-/// Calls `work`, and sets `alarm` if that takes longer than `time`.
-fn with_alarm<T>(time: Option<Duration>, alarm: &AtomicBool, work: impl FnOnce() -> T) -> T {
-    std::thread::scope(|scope| {
-        // Dropping the sender wakes the thread.
-        let (_working, ended) = channel::<()>();
-        scope.spawn(move || {
-            let _ = ended.recv_timeout(time.unwrap_or(Duration::MAX));
-            alarm.store(true, Ordering::Relaxed);
-        });
-        work()
-    })
 }
 
 /// Runs many seeds, and keeps the simplest invalid run of each finding.
@@ -249,10 +240,11 @@ fn many(
     unfinished: Unfinished,
 ) -> Exit {
     let shrink = |plan: &Plan, settings: &Settings, run| {
-        shrink::shrink_and_keep(arguments, plan, run, settings, driver)
+        shrink::shrink_and_keep(!arguments.no_shrink, plan, run, settings, driver)
     };
     let (mut parts, mut kept, mut difference) = (Vec::new(), Vec::new(), None);
-    for (system, (sweep, results)) in run_seeds(arguments, selection, driver).into_iter().enumerate() {
+    let seeds = driver.with_alarm(|is_late| run_seeds(arguments, selection, driver, is_late));
+    for (system, (sweep, results)) in seeds.into_iter().enumerate() {
         let info = selection.info(system, driver);
         match results.conclude(sweep, info, arguments.shard.shard, arguments.allow_nondeterminism, &shrink) {
             Ok(SweepOutcome { suite, kept: runs, difference: own }) => {
@@ -303,7 +295,7 @@ fn keep_one(
     {
         return Ok((outcome, format!("  not shrunk: {}\n{difference}", NotShrunk::Nondeterministic)));
     }
-    let kept = shrink::shrink_and_keep(arguments, plan, outcome, settings, driver)?;
+    let kept = shrink::shrink_and_keep(!arguments.no_shrink, plan, outcome, settings, driver)?;
     let text = shrink::text(&kept);
     Ok((kept.outcome, text))
 }

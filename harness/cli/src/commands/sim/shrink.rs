@@ -7,7 +7,6 @@ use rashomon_plan::Plan;
 use rashomon_run::{FinishedRun, RunError, Settings};
 use rashomon_search::shrink::sim::{Effort, Kept, NotShrunk, Progress, keep, shrink};
 
-use super::SimArguments;
 use crate::driver::Driver;
 use crate::input::plan::command_of_file;
 use crate::output::progress;
@@ -18,8 +17,8 @@ const DEFAULT_TIME: Duration = Duration::from_mins(1);
 
 /// Shrinks an invalid run, unless that is not wanted. The folder of the shrunk run contains that of the
 /// original.
-pub(super) fn shrink_and_keep(
-    arguments: &SimArguments,
+pub(crate) fn shrink_and_keep(
+    is_wanted: bool,
     plan: &Plan,
     original: FinishedRun,
     settings: &Settings,
@@ -27,7 +26,7 @@ pub(super) fn shrink_and_keep(
 ) -> Result<Kept, RunError> {
     let replay = |file: &Path| command_of_file("sim", file);
     let time = driver.shared.budget.left_before_report().unwrap_or(DEFAULT_TIME);
-    if arguments.no_shrink {
+    if !is_wanted {
         return keep(plan, original, Err(NotShrunk::Disabled), settings, replay);
     }
     if !is_terminal(&std::io::stderr()) {
@@ -45,7 +44,7 @@ pub(super) fn shrink_and_keep(
 }
 
 /// What shrinking changed, and the commands for both runs.
-pub(super) fn text(kept: &Kept) -> String {
+pub(crate) fn text(kept: &Kept) -> String {
     let Ok(shrunk) = &kept.shrunk else { return kept.summary() };
     format!(
         "{}  live    {}\n  \

@@ -4,13 +4,14 @@
 #![expect(unsafe_code, reason = "no safe wrapper of seccomp exists among the dependencies")]
 
 use std::io;
-use std::os::fd::{AsRawFd, FromRawFd, OwnedFd};
+use std::os::fd::{AsFd, AsRawFd, BorrowedFd, FromRawFd, OwnedFd};
 use std::time::Duration;
 
 use libc::{
-    SECCOMP_FILTER_FLAG_NEW_LISTENER, SECCOMP_FILTER_FLAG_WAIT_KILLABLE_RECV, SECCOMP_IOCTL_NOTIF_RECV,
-    SECCOMP_IOCTL_NOTIF_SEND, SECCOMP_IOCTL_NOTIF_SET_FLAGS, SECCOMP_RET_ALLOW, SECCOMP_RET_USER_NOTIF,
-    SECCOMP_USER_NOTIF_FLAG_CONTINUE, seccomp_notif, seccomp_notif_resp,
+    SECCOMP_FILTER_FLAG_NEW_LISTENER, SECCOMP_FILTER_FLAG_WAIT_KILLABLE_RECV, SECCOMP_IOCTL_NOTIF_ADDFD,
+    SECCOMP_IOCTL_NOTIF_RECV, SECCOMP_IOCTL_NOTIF_SEND, SECCOMP_IOCTL_NOTIF_SET_FLAGS, SECCOMP_RET_ALLOW,
+    SECCOMP_RET_USER_NOTIF, SECCOMP_USER_NOTIF_FLAG_CONTINUE, seccomp_notif, seccomp_notif_addfd,
+    seccomp_notif_resp,
 };
 use rustix::event::{PollFd, PollFlags, Timespec, poll};
 use rustix::io::Errno;
@@ -28,8 +29,8 @@ pub struct PendingCall {
     pub thread: u32,
     /// The number of the system call.
     pub call: libc::c_long,
-    /// The value of its first argument.
-    pub first_argument: u64,
+    /// Its arguments. Those that the call does not take have any values.
+    pub arguments: [u64; 6],
 }
 
 /// What [`Observer::next`] found.
@@ -109,7 +110,7 @@ impl Observer {
             id: call.id,
             thread: call.pid,
             call: call.data.nr.into(),
-            first_argument: call.data.args[0],
+            arguments: call.data.args,
         }))
     }
 
@@ -128,11 +129,52 @@ impl Observer {
         self.answer(seccomp_notif_resp { id: call.id, val: 0, error: -errno, flags: 0 })
     }
 
+    /// Lets a system call return `value`, without executing the call.
+    pub fn succeed(&self, call: PendingCall, value: i64) -> io::Result<()> {
+        self.answer(seccomp_notif_resp { id: call.id, val: value, error: 0, flags: 0 })
+    }
+
+    /// Gives the process of a call a descriptor for `file`, and returns its number. The call keeps waiting.
+    pub fn add_descriptor(
+        &self,
+        call: PendingCall,
+        file: BorrowedFd<'_>,
+        closes_on_exec: bool,
+    ) -> rustix::io::Result<i32> {
+        let request = seccomp_notif_addfd {
+            id: call.id,
+            flags: 0,
+            srcfd: file.as_raw_fd().cast_unsigned(),
+            newfd: 0,
+            newfd_flags: if closes_on_exec { libc::O_CLOEXEC.cast_unsigned() } else { 0 },
+        };
+        rustix::io::retry_on_intr(|| {
+            // SAFETY: the kernel reads a `seccomp_notif_addfd` from the given address during the call.
+            let number = unsafe {
+                libc::ioctl(self.listener.as_raw_fd(), SECCOMP_IOCTL_NOTIF_ADDFD, &raw const request)
+            };
+            if number < 0 { Err(crate::last_errno()) } else { Ok(number) }
+        })
+    }
+
     fn answer(&self, mut answer: seccomp_notif_resp) -> io::Result<()> {
         // SAFETY: the kernel reads a `seccomp_notif_resp` from the given address during the call.
         let result =
             unsafe { libc::ioctl(self.listener.as_raw_fd(), SECCOMP_IOCTL_NOTIF_SEND, &raw mut answer) };
         let error = io::Error::last_os_error();
         if result < 0 && error.raw_os_error() != Some(libc::ENOENT) { Err(error) } else { Ok(()) }
+    }
+}
+
+impl AsFd for Observer {
+    fn as_fd(&self) -> BorrowedFd<'_> {
+        self.listener.as_fd()
+    }
+}
+
+/// An observer that another process has installed, and whose descriptor it has passed on.
+impl From<OwnedFd> for Observer {
+    fn from(listener: OwnedFd) -> Observer {
+        Observer { listener }
     }
 }

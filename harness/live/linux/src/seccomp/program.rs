@@ -27,6 +27,8 @@ pub enum Condition {
     AnyBit(u32),
     /// The argument equals this number.
     Equals(u32),
+    /// The argument is greater than this number.
+    Above(u32),
 }
 
 /// A filter in which the first matching rule decides. A call that matches no rule is allowed.
@@ -53,6 +55,7 @@ impl Program {
         let (comparison, number) = match condition {
             Condition::AnyBit(bits) => (libc::BPF_JSET, bits),
             Condition::Equals(number) => (libc::BPF_JEQ, number),
+            Condition::Above(number) => (libc::BPF_JGT, number),
         };
         self.0.extend([
             skip_unless(libc::BPF_JEQ, call as u32, 4),

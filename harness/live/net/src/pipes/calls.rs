@@ -67,11 +67,26 @@ impl PendingReply {
         match result {
             Some(Ok(attempt)) => attempt,
             Some(Err(_)) => Attempt::Indeterminate("the process ended".to_owned()),
-            None if self.has_unlabelled_reply.load(Ordering::Relaxed) => Attempt::Malformed(
-                "its only reply lacks the `msg_id` of the request in `in_reply_to`".to_owned(),
-            ),
-            None => Attempt::Indeterminate("timed out".to_owned()).timed_out(),
+            None => timeout(&self.has_unlabelled_reply),
         }
+    }
+
+    /// The result of the attempt, if a node has answered it.
+    pub fn answer(&mut self) -> Option<Attempt> {
+        self.reply.try_recv().ok()
+    }
+
+    /// The result of an attempt whose time is up.
+    pub fn give_up(self) -> Attempt {
+        timeout(&self.has_unlabelled_reply)
+    }
+}
+
+fn timeout(has_unlabelled_reply: &AtomicBool) -> Attempt {
+    if has_unlabelled_reply.load(Ordering::Relaxed) {
+        Attempt::Malformed("its only reply lacks the `msg_id` of the request in `in_reply_to`".to_owned())
+    } else {
+        Attempt::Indeterminate("timed out".to_owned()).timed_out()
     }
 }
 

@@ -63,7 +63,7 @@ pub(super) struct Header {
 }
 
 /// The type and the fields of the message in a line, for the trace and for breakpoints.
-pub(crate) fn label(line: &[u8]) -> Label {
+pub fn label(line: &[u8]) -> Label {
     let Ok(message) = Message::parse(line) else { return Label::default() };
     let Header { kind, in_reply_to } = message.header();
     // Cutting the text first could cut a secret in two.
@@ -77,7 +77,7 @@ pub(crate) fn label(line: &[u8]) -> Label {
 }
 
 /// The kind in the [`label`] of a message.
-pub(crate) fn kind(line: &[u8]) -> String {
+pub fn kind(line: &[u8]) -> String {
     Message::parse(line).map_or_default(|message| shown_type(&message.header().kind))
 }
 

@@ -7,12 +7,14 @@
 //! | file | what it does |
 //! |---|---|
 //! | this one | lets other threads connect a process and send a request |
-//! | `exchange` | finds the receiver of each line |
+//! | `exchange` | carries out those orders in the thread of the fabric |
+//! | `router` | finds the receiver of each line, also in virtual time |
 //! | `process` | the pipes of one process, and its start |
 //! | `calls` | the open requests of clients |
 //! | `message`, `services` | the protocol |
 
 mod exchange;
+mod router;
 mod process;
 mod calls;
 mod message;
@@ -32,8 +34,11 @@ use rashomon_process::notice::Notices;
 use calls::Call;
 pub use calls::PendingReply;
 use exchange::Exchange;
-pub(crate) use message::{kind, label};
+pub use message::{kind, label};
 use process::Process;
+pub use router::Router;
+
+pub use crate::ports::Received;
 
 /// How the network behaves without a fault.
 #[derive(Clone, Copy, Debug, Default)]
@@ -95,7 +100,8 @@ impl Pipes {
         let (bell, rung) = UnixStream::pair()?;
         bell.set_nonblocking(true)?;
         rung.set_nonblocking(true)?;
-        let exchange = Exchange::new(settings, nodes, seed, notices, received, rung);
+        let exchange =
+            Exchange { router: Router::new(settings, nodes, seed), notices, orders: received, bell: rung };
         Ok((Pipes { orders, bell: Arc::new(bell) }, exchange))
     }
 

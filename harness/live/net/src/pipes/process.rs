@@ -31,6 +31,8 @@ pub(super) struct Process {
     /// Which start of its node this is, counted from 1.
     pub(super) incarnation: u32,
     pub(super) stage: Stage,
+    /// How many bytes were written and read.
+    pub(super) bytes_moved: u64,
     /// `None` after the program has closed it.
     stdin: Option<PipeWriter>,
     /// The input that is not in the pipe yet.
@@ -61,6 +63,7 @@ impl Process {
         let process = Process {
             incarnation,
             stage: Stage::Init,
+            bytes_moved: 0,
             stdin: Some(stdin),
             waiting: VecDeque::new(),
             held: Vec::new(),
@@ -101,7 +104,10 @@ impl Process {
         while !self.waiting.is_empty() {
             let Some(stdin) = &mut self.stdin else { return self.waiting.clear() };
             match stdin.write(self.waiting.as_slices().0) {
-                Ok(count) => drop(self.waiting.drain(..count)),
+                Ok(count) => {
+                    self.waiting.drain(..count);
+                    self.bytes_moved += count as u64;
+                }
                 Err(error) if error.kind() == io::ErrorKind::Interrupted => {}
                 Err(error) if error.kind() == io::ErrorKind::WouldBlock => return,
                 // The program has closed its input, or has ended.
@@ -118,6 +124,7 @@ impl Process {
             }
             match self.stdout.read(chunk) {
                 Ok(count @ 1..) => {
+                    self.bytes_moved += count as u64;
                     let lines = &mut self.lines;
                     self.splitter
                         .feed(&chunk[..count], |new| lines.extend(new.iter().map(|line| line.to_vec())));

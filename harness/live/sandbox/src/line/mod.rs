@@ -113,7 +113,8 @@ impl CommandLine {
         }
     }
 
-    pub(crate) fn command(&self) -> Command {
+    /// The command for the standard library.
+    pub fn command(&self) -> Command {
         let output = self.sdk.iter().map(|file| (SDK_VARIABLE, file));
         if self.container.is_some() {
             let mut command = Command::new("/proc/self/exe");

@@ -58,15 +58,7 @@ impl SupervisedProgram {
         is_empty: bool,
     ) -> Result<SupervisedProgram, ProgramError> {
         let process = context.process().expect("only roles with a process have a supervisor");
-        let is_first_of_role = context.position().1 == 0;
-        let special = if !is_first_start {
-            process.restart_command.as_ref()
-        } else if is_first_of_role {
-            process.first_command.as_ref()
-        } else {
-            None
-        };
-        let command = special.unwrap_or(&process.command);
+        let command = process.command_of_start(is_first_start, context.position().1);
         let files = process.files.iter().filter(|file| is_empty || !file.once);
         let init = if is_empty { &process.init[..] } else { &[] };
         Ok(SupervisedProgram {

@@ -96,7 +96,7 @@ impl Shared {
     fn proceed(&self, observer: &Observer, call: PendingCall) -> io::Result<()> {
         let device = |path: &Path| path.metadata().ok().map(|file| file.dev());
         let is_on_disk = |root| {
-            let file = format!("/proc/{}/fd/{}", call.thread, call.first_argument as i32);
+            let file = format!("/proc/{}/fd/{}", call.thread, call.arguments[0] as i32);
             self.fuse.has_layers
                 && rustix::fs::statfs(&file)
                     .is_ok_and(|system| system.f_type == libc::OVERLAYFS_SUPER_MAGIC as FsWord)

@@ -8,6 +8,7 @@ mod live;
 mod live_world;
 mod log_matches;
 mod machine;
+pub(super) mod simulated;
 mod tracer;
 
 use super::Subject;

@@ -129,7 +129,7 @@ impl<'a> Interpreter<'a> {
         };
         Interpreter {
             plan,
-            policy: Policy::new(plan, options.is_by_hand),
+            policy: Policy::new(plan, options.is_by_hand, options.replaying.is_some()),
             reporter: Reporter::new(plan, observer, clock.clone(), options.rules),
             clients: Clients::new(plan, workload, &nodes, roles.clone(), options.replaying, clock.clone()),
             main_phase: MainPhase::new(plan, clock.clone()),

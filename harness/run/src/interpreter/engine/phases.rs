@@ -7,7 +7,7 @@
 use std::time::Duration;
 
 use rashomon_core::recovery::Signal;
-use rashomon_core::{FaultKind, NodeId, Point, Scenario};
+use rashomon_core::{FaultKind, NodeId, Point, Scenario, Time};
 use rashomon_nemesis::{FaultCommand, Seen, TrialState};
 use rashomon_plan::scenarios::{Stage, stage};
 use rashomon_results::{Ended, Note, NoteKind};
@@ -82,13 +82,15 @@ impl Interpreter<'_> {
         {
             breakpoints.count_messages();
         }
-        self.gather_baseline()?;
+        if !self.policy.is_listed {
+            self.gather_baseline()?;
+        }
         self.world.end_warm_up()?;
         let usage = self.prepare_measurement()?;
         let start = self.world.now();
         self.reporter.observer.event(&Event::Tick(start));
         self.reporter.enter(Phase::Main);
-        self.faults.start(start);
+        self.faults.start(if self.policy.is_listed { Time::ZERO } else { start });
         // Only a simulation knows when a sync begins, so only there can a power failure wait for a sync.
         if self.faults.scheduler.triggers_on_syncs()
             && let Some(inspection) = self.inspection()

@@ -17,9 +17,9 @@ pub(super) mod search;
 use std::sync::atomic::AtomicBool;
 use std::time::Instant;
 
-use rashomon_core::{Class, TraceEvent, Validity, Verdict, WorldError};
-use rashomon_plan::Plan;
+use rashomon_core::{Class, Time, TraceEvent, Validity, Verdict, WorldError};
 use rashomon_plan::schedule::Schedule;
+use rashomon_plan::{Plan, RecordedFault};
 use rashomon_results::{CommandLine, Finding, Shrunk, Size};
 use rashomon_run::progress::NoObserver;
 use rashomon_run::{SimulatedRun, Source, simulate};
@@ -94,7 +94,14 @@ pub fn shrink(
     let current = if !needs_closing && search.fails(&whole).is_some() {
         passes::all(&search, &whole)
     } else if search.fails(&generated).is_some() {
-        passes::generated::all(&search, generated, whole.faults())
+        // These faults follow a warm-up, as those of the original run did.
+        let start = original.verdict.totals.start.since(Time::ZERO);
+        let since_start = |fault: &RecordedFault| RecordedFault {
+            at: fault.at.saturating_sub(start),
+            until: fault.until.map(|until| until.saturating_sub(start)),
+            ..fault.clone()
+        };
+        passes::generated::all(&search, generated, &Vec::from_iter(whole.faults().iter().map(since_start)))
     } else {
         return Err(if search.is_over() { NotShrunk::NoTime } else { NotShrunk::NotRepeated(finding) });
     };

@@ -14,17 +14,19 @@ use super::faults::with_disruption;
 /// and with all operations.
 pub(super) fn smaller(search: &Shrinker<'_>, whole: &Schedule, current: Schedule) -> Schedule {
     let nodes = current.plan.nodes;
+    let system = &whole.plan.system;
     for left in [3, 4].into_iter().filter(|left| *left < nodes) {
+        let ids = system.node_ids(left);
         let with_plan = |group: Vec<NodeId>| {
-            let nemesis = Nemesis::Recorded(faults_within(current.faults(), &new_names(&group)));
+            let nemesis = Nemesis::Recorded(faults_within(current.faults(), &new_names(&group, &ids)));
             Some((whole.plan.changed(|plan| (plan.nodes, plan.nemesis) = (left, nemesis)).ok()?, group))
         };
         let plans: Vec<(Plan, Vec<NodeId>)> =
-            subsets(nodes, left).into_iter().filter_map(with_plan).collect();
+            subsets(&system.node_ids(nodes), left).into_iter().filter_map(with_plan).collect();
         let candidate = |number: usize| {
             let (plan, group) = &plans[number];
-            let names = new_names(group);
-            let home = |node: NodeId| names.get(&node).copied().unwrap_or(NodeId(node.0 % left + 1));
+            let names = new_names(group, &ids);
+            let home = |node: NodeId| names.get(&node).copied().unwrap_or(ids[usize::from(node.0 % left)]);
             let ops = whole.ops.iter().map(|op| ScheduledOp { node: home(op.node), ..op.clone() }).collect();
             Schedule { plan: plan.clone(), ops, ..whole.clone() }
         };
@@ -35,10 +37,9 @@ pub(super) fn smaller(search: &Shrinker<'_>, whole: &Schedule, current: Schedule
     current
 }
 
-/// The first few subsets that have `left` of the `nodes`.
-fn subsets(nodes: u16, left: u16) -> Vec<Vec<NodeId>> {
+/// The first few subsets that have `left` of `all` nodes.
+fn subsets(all: &[NodeId], left: u16) -> Vec<Vec<NodeId>> {
     const MAX: usize = 24;
-    let all = NodeId::first(nodes);
     let mut chosen = vec![Vec::new()];
     for _ in 0..left {
         chosen = chosen
@@ -54,9 +55,9 @@ fn subsets(nodes: u16, left: u16) -> Vec<Vec<NodeId>> {
     chosen
 }
 
-/// Renumbers these nodes from 1.
-fn new_names(nodes: &[NodeId]) -> SmallMap<NodeId, NodeId> {
-    let numbers = nodes.iter().copied().zip(NodeId::first(nodes.len() as u16));
+/// Gives these nodes the `ids` of a smaller cluster.
+fn new_names(nodes: &[NodeId], ids: &[NodeId]) -> SmallMap<NodeId, NodeId> {
+    let numbers = nodes.iter().copied().zip(ids.iter().copied());
     numbers.chain([(NodeId::CLIENTS, NodeId::CLIENTS)]).collect()
 }
 

@@ -113,7 +113,7 @@ rashomon_vdso_time:
     div     rcx
     ret
 
-// What is wrong with the clock: `Parameters` in `vdso.rs`.
+// What is wrong with the clock: `Parameters` in `mod.rs`.
     .balign 8
 rashomon_vdso_parameters:
 .Lmark:     .quad 0

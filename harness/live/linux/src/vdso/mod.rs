@@ -2,15 +2,19 @@
 //!
 //! The vDSO is a small library that the kernel maps into every process, and that reads the time without a
 //! system call. The C library, Go and Java all use it. Its pages are copied on write, so a patch affects no
-//! other process. [`Vdso::set`] copies the functions of `vdso_clock.s` into unused space after the library's
+//! other process. [`Vdso::set`] copies the functions of `skewed_clock.s` into unused space after the library's
 //! code, and patches each wall clock function to jump there.
 //!
 //! A forked process inherits the patch. After `exec`, a process has a new, unpatched vDSO.
+//!
+//! [`virtual_clock`] replaces all clocks in the same way.
 
 #![expect(
     unsafe_code,
     reason = "the bytes of assembled code lie between symbols, which only unsafe code can read"
 )]
+
+pub mod virtual_clock;
 
 use std::fs::File;
 use std::io;
@@ -33,7 +37,7 @@ pub const MARK: u32 = 0x7261_7368;
 
 #[cfg(target_arch = "x86_64")]
 mod code {
-    core::arch::global_asm!(include_str!("vdso_clock.s"));
+    core::arch::global_asm!(include_str!("skewed_clock.s"));
 
     unsafe extern "C" {
         #[link_name = "rashomon_vdso_begin"]
@@ -87,7 +91,7 @@ mod code {
     }
 }
 
-/// The clock error, as `vdso_clock.s` reads it. Times are in nanoseconds of the true wall clock.
+/// The clock error, as `skewed_clock.s` reads it. Times are in nanoseconds of the true wall clock.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Parameters {
     /// How far the clock is ahead without drift and strobes.
@@ -131,7 +135,12 @@ struct Function {
 impl Vdso {
     /// Reads the vDSO of this process. The error says why clocks cannot be made wrong on this machine.
     pub fn read() -> Result<Vdso, String> {
-        if code::bytes().is_empty() {
+        Vdso::with_room(code::bytes(), &code::functions())
+    }
+
+    /// Finds room for `code`. Each of the `functions` has the offset of its replacement in that code.
+    fn with_room(code: &[u8], functions: &[(&str, usize)]) -> Result<Vdso, String> {
+        if code.is_empty() {
             return Err("the clocks of programs can be changed on x86-64 only".to_owned());
         }
         let own = Mapping::find("/proc/self".as_ref())
@@ -140,10 +149,10 @@ impl Vdso {
             own.read().map_err(|error| format!("the vDSO of this process cannot be read: {error}"))?;
         let elf = Elf(&image);
         let room = elf.end().ok_or("the vDSO is not an ELF library")?.next_multiple_of(64);
-        if room + code::bytes().len() > image.len() {
-            return Err(format!("the vDSO has no room for {} bytes of code", code::bytes().len()));
+        if room + code.len() > image.len() {
+            return Err(format!("the vDSO has no room for {} bytes of code", code.len()));
         }
-        let functions = code::functions().into_iter().map(|(name, code)| {
+        let functions = functions.iter().map(|(name, code)| {
             let offset = elf.function(name).ok_or_else(|| format!("the vDSO has no function {name}"))?;
             let distance = (room + code) as i32 - (offset + JUMP) as i32;
             let mut jump = [0xe9, 0, 0, 0, 0];

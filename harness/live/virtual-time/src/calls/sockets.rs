@@ -1,0 +1,35 @@
+//! A program may have pairs of sockets, but no connection to anything outside of it.
+
+use rustix::io::Errno;
+
+use super::{Begun, Call, unsupported};
+use crate::Scheduler;
+use crate::threads::Answer;
+
+const NETWORK: &str = "a socket";
+
+pub(super) fn socket(_: &mut Scheduler, call: Call) -> Begun {
+    let is_stream = call.int(1) & !(libc::SOCK_NONBLOCK | libc::SOCK_CLOEXEC) == libc::SOCK_STREAM;
+    match call.int(0) {
+        // Such a socket could send without `connect`.
+        libc::AF_INET | libc::AF_INET6 if !is_stream => unsupported(NETWORK),
+        // Runtimes create sockets only to find out which families exist.
+        libc::AF_INET | libc::AF_INET6 | libc::AF_UNIX => Ok(Answer::Execute.into()),
+        _ => Ok(Answer::Fail(Errno::AFNOSUPPORT).into()),
+    }
+}
+
+pub(super) fn connect(_: &mut Scheduler, call: Call) -> Begun {
+    // The C library looks for its cache of users and hosts, which most machines lack.
+    const CACHE: &[u8] = b"/nscd/socket";
+    let length = (call.int(2) as usize).min(size_of::<libc::sockaddr_un>());
+    let address = call.read(call.argument(1), length)?;
+    if address.windows(CACHE.len()).any(|part| part == CACHE) {
+        return Ok(Answer::Fail(Errno::NOENT).into());
+    }
+    unsupported(NETWORK)
+}
+
+pub(super) fn bind(_: &mut Scheduler, _: Call) -> Begun {
+    unsupported(NETWORK)
+}

@@ -1,0 +1,78 @@
+//! Sleeps, and the calls that read a clock without the vDSO.
+
+use rashomon_linux::vdso::virtual_clock::PAGE_REQUEST;
+
+use super::call::TimeFormat::{Timespec, Timeval};
+use super::descriptors::without_waiting;
+use super::{Begun, Call, returns};
+use crate::Scheduler;
+use crate::clock::Deadline;
+use crate::threads::{Answer, Awaited, Interruption, Rest, Wait};
+
+/// The ticks that `times` counts in a second.
+const TICKS: u128 = 100;
+
+pub(super) fn sched_yield(_: &mut Scheduler, _: Call) -> Begun {
+    Ok(Wait { at_deadline: Answer::Return(0), ..without_waiting(Awaited::Signal(0)) })
+}
+
+pub(super) fn nanosleep(scheduler: &mut Scheduler, call: Call) -> Begun {
+    Ok(sleep(scheduler.clock.after(call.read_time(call.argument(0), Timespec)?), call.pointer(1)))
+}
+
+pub(super) fn clock_nanosleep(scheduler: &mut Scheduler, call: Call) -> Begun {
+    let time = call.read_time(call.argument(2), Timespec)?;
+    Ok(if call.int(1) & libc::TIMER_ABSTIME == 0 {
+        sleep(scheduler.clock.after(time), call.pointer(3))
+    } else {
+        sleep(Deadline::on(call.int(0), time), None)
+    })
+}
+
+fn sleep(deadline: Deadline, rest: Option<u64>) -> Wait {
+    Wait {
+        rest: rest.map(Rest::OfSleep),
+        ..Wait::new(Awaited::Signal(0), Some(deadline), Interruption::Fails)
+    }
+}
+
+pub(super) fn clock_gettime(scheduler: &mut Scheduler, call: Call) -> Begun {
+    if call.int(0) == PAGE_REQUEST.cast_signed() {
+        return returns(
+            scheduler.observer.add_descriptor(call.pending, scheduler.clock.page(), true)?.into(),
+        );
+    }
+    call.write_time(call.argument(1), Timespec, scheduler.clock.reading(call.int(0)))?;
+    returns(0)
+}
+
+pub(super) fn gettimeofday(scheduler: &mut Scheduler, call: Call) -> Begun {
+    if let Some(address) = call.pointer(0) {
+        call.write_time(address, Timeval, scheduler.clock.reading(libc::CLOCK_REALTIME))?;
+    }
+    if let Some(zone) = call.pointer(1) {
+        call.write(zone, &[0; 8])?;
+    }
+    returns(0)
+}
+
+pub(super) fn time(scheduler: &mut Scheduler, call: Call) -> Begun {
+    let seconds = scheduler.clock.reading(libc::CLOCK_REALTIME).as_secs().cast_signed();
+    if let Some(address) = call.pointer(0) {
+        call.write(address, &seconds.to_ne_bytes())?;
+    }
+    returns(seconds)
+}
+
+/// Computing takes no time.
+pub(super) fn times(scheduler: &mut Scheduler, call: Call) -> Begun {
+    if let Some(address) = call.pointer(0) {
+        call.write(address, &[0; size_of::<libc::tms>()])?;
+    }
+    returns((scheduler.clock.now().as_millis() * TICKS / 1000) as i64)
+}
+
+pub(super) fn getrusage(_: &mut Scheduler, call: Call) -> Begun {
+    call.write(call.argument(1), &[0; size_of::<libc::rusage>()])?;
+    returns(0)
+}

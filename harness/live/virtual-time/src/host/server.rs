@@ -1,0 +1,110 @@
+//! The process that starts programs. It is process 1 of their namespace, so they all end with it.
+
+use std::collections::BTreeMap;
+use std::ffi::CString;
+use std::fs::{self, File, Permissions};
+use std::io;
+use std::os::fd::{AsFd, OwnedFd};
+use std::os::unix::fs::PermissionsExt;
+use std::os::unix::process::CommandExt;
+use std::process::Command;
+
+use rashomon_linux::seccomp::Observer;
+use rashomon_linux::{doing, namespace, run_in_child};
+use rashomon_process::privileges;
+use rustix::mount::{MountFlags, mount};
+use rustix::process::{WaitOptions, setsid, wait};
+
+use super::channel::{Channel, Launch, Order, Reply};
+use super::{FOLDER, MAX_DATA};
+use crate::calls;
+
+/// Carries out the orders that arrive on standard input, until the harness closes it or ends.
+pub fn serve() -> io::Result<()> {
+    let channel = Channel(io::stdin().as_fd().try_clone_to_owned()?);
+    let init = enter_namespaces().and_then(|()| run_in_child(|| report(&channel, take_orders(&channel))));
+    if report(&channel, init.map(drop)) == 0 {
+        wait(WaitOptions::empty())?;
+    }
+    Ok(())
+}
+
+/// Passes an error on to the harness, and returns an exit status.
+fn report(channel: &Channel, result: io::Result<()>) -> i32 {
+    let Err(error) = result else { return 0 };
+    // This fails only if the harness has ended.
+    let _ = channel.send(&Reply::Err(error.to_string()), &[]);
+    1
+}
+
+fn enter_namespaces() -> io::Result<()> {
+    privileges::acquire()?;
+    namespace::own_mounts().map_err(doing("creating a mount namespace"))?;
+    namespace::own_process_ids().map_err(doing("creating a PID namespace"))?;
+    namespace::fix_addresses_and_timeouts().map_err(doing("turning off random addresses"))
+}
+
+/// Gives the programs empty folders, so that no file reaches another run.
+fn mount_folders() -> io::Result<()> {
+    namespace::mount_proc().map_err(doing("mounting /proc"))?;
+    // A program that exceeds the limit is stopped before it finds the disk full.
+    let options = CString::new(format!("size={}", 2 * MAX_DATA))?;
+    mount("tmpfs", FOLDER, "tmpfs", MountFlags::NOSUID | MountFlags::NODEV, Some(options.as_c_str()))
+        .map_err(doing(format!("mounting {FOLDER}")))?;
+    let [upper, work] = ["tmp", "tmp-work"].map(|name| format!("{FOLDER}/{name}"));
+    fs::create_dir(&upper)?;
+    fs::create_dir(&work)?;
+    fs::set_permissions(&upper, Permissions::from_mode(0o1777))?;
+    let options = CString::new(format!("lowerdir=/tmp,upperdir={upper},workdir={work}"))?;
+    // Where the kernel refuses this, runs share /tmp, as they do in real time.
+    let _ = mount("overlay", "/tmp", "overlay", MountFlags::empty(), Some(options.as_c_str()));
+    Ok(())
+}
+
+fn take_orders(channel: &Channel) -> io::Result<()> {
+    mount_folders()?;
+    channel.send(&Reply::Ok(0), &[File::open(FOLDER)?.as_fd()])?;
+    let mut statuses = BTreeMap::new();
+    while let Some((order, streams)) = channel.receive()? {
+        match order {
+            Order::Start(launch) => {
+                run_in_child(|| report(channel, execute(channel, launch, streams)))?;
+            }
+            Order::Reap(id) => {
+                // Orphans become children of this process, so others may have ended too.
+                while !statuses.contains_key(&id) {
+                    let ended = wait(WaitOptions::empty())?;
+                    statuses.extend(ended.map(|(id, status)| (id.as_raw_pid(), status.as_raw())));
+                }
+                channel.send(&Reply::Ok(statuses[&id]), &[])?;
+                statuses.remove(&id);
+            }
+        }
+    }
+    Ok(())
+}
+
+/// Hands this process over to the harness, and executes the program. An error comes before the reply.
+fn execute(channel: &Channel, launch: Launch, streams: Vec<OwnedFd>) -> io::Result<()> {
+    let [input, output, errors] = streams.try_into().map_err(|_| io::Error::other("a stream is missing"))?;
+    let mut command = Command::new(&launch.program);
+    command.args(launch.arguments).stdin(input).stdout(output).stderr(errors);
+    for (name, value) in launch.environment {
+        match value {
+            Some(value) => command.env(name, value),
+            None => command.env_remove(name),
+        };
+    }
+    if let Some(folder) = launch.folder {
+        command.current_dir(folder);
+    }
+    // A signal for the group of one program must not reach the others.
+    setsid()?;
+    let observer = Observer::install(&calls::rules()).map_err(doing("installing a seccomp filter"))?;
+    channel.send(&Reply::Ok(std::process::id().cast_signed()), &[observer.as_fd()])?;
+    // This call is parked, so the harness finds this process even if the program makes none.
+    let _ = rustix::thread::gettid();
+    let error = command.exec();
+    eprintln!("{} cannot be started: {error}", launch.program.display());
+    std::process::exit(127)
+}

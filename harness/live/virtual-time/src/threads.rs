@@ -1,0 +1,167 @@
+//! The threads and processes of a program, and what each thread waits for.
+//!
+//! All ids are those of the harness's PID namespace. They differ between runs, so nothing may depend on their
+//! order.
+
+use std::os::fd::OwnedFd;
+
+use rustix::io::Errno;
+
+use crate::calls::Call;
+use crate::calls::descriptors::Watch;
+use crate::calls::futex::Futex;
+use crate::calls::processes::Children;
+use crate::clock::{Clock, Deadline};
+
+#[derive(Debug)]
+pub(crate) struct Process {
+    pub(crate) id: u32,
+    pub(crate) pidfd: OwnedFd,
+    /// The process and the thread that have started it. `None` for the first process.
+    pub(crate) parent: Option<(u32, u32)>,
+    /// The thread whose child has ended last. The kernel prefers it for `SIGCHLD`.
+    pub(crate) bereaved: u32,
+}
+
+#[derive(Debug)]
+pub(crate) struct Thread {
+    pub(crate) id: u32,
+    pub(crate) process: u32,
+    pub(crate) state: State,
+    /// How many very short waits it has made since its last long one.
+    pub(crate) restlessness: u32,
+    /// Whether its last call was a `vfork`.
+    pub(crate) is_in_vfork: bool,
+}
+
+#[derive(Debug)]
+pub(crate) enum State {
+    /// It may be executing.
+    Running,
+    /// It sleeps in a real call that only another thread can end: `vfork`, or a write to a full pipe.
+    InKernel,
+    /// It has made a call, which has had no effect yet.
+    Arrived(Call),
+    Waiting(Call, Wait),
+}
+
+impl Thread {
+    pub(crate) fn wait(&self) -> Option<&Wait> {
+        if let State::Waiting(_, wait) = &self.state { Some(wait) } else { None }
+    }
+
+    pub(crate) fn wait_mut(&mut self) -> Option<&mut Wait> {
+        if let State::Waiting(_, wait) = &mut self.state { Some(wait) } else { None }
+    }
+
+    pub(crate) fn is_running(&self) -> bool {
+        matches!(self.state, State::Running)
+    }
+}
+
+/// How a parked call ends.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Answer {
+    Return(i64),
+    Fail(Errno),
+    /// The kernel executes the call, which will not wait.
+    Execute,
+    /// Like `Execute`, but the call takes no time, and no other thread gets a turn. So a run does not depend on
+    /// how a program is loaded, or on whether its caches exist.
+    Pass,
+    /// The kernel executes a call that starts a thread or a process, with these flags of `clone`.
+    Clone(u64),
+    /// The kernel executes a call that sends a signal.
+    Signal,
+    /// The kernel ends the thread.
+    Exit,
+    /// The kernel ends the process.
+    ExitProcess,
+}
+
+/// The event that ends a wait before its deadline.
+#[derive(Debug)]
+pub(crate) enum Awaited {
+    /// None. The call is done, and its thread only needs a turn.
+    Turn,
+    Futex(Futex),
+    /// One of these descriptors is ready.
+    Descriptors(Vec<Watch>),
+    /// One of these children has ended.
+    Child(Children),
+    /// One of the signals in this set is pending. The set of a sleep is empty.
+    Signal(u64),
+}
+
+/// What a signal with a handler does to a wait.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Interruption {
+    /// Nothing, since the real call would not wait.
+    Never,
+    /// The call fails with `EINTR`.
+    Fails,
+    /// The call begins again if the handler has `SA_RESTART`, and otherwise fails.
+    Restarts,
+    /// The call replaces the blocked signals by this set.
+    Masked(u64),
+}
+
+/// Where a call reports the rest of its timeout.
+#[derive(Clone, Copy, Debug)]
+pub(crate) enum Rest {
+    /// In the `timespec` at this address, if a signal interrupts it.
+    OfSleep(u64),
+    Timespec(u64),
+    Timeval(u64),
+}
+
+#[derive(Debug)]
+pub(crate) struct Wait {
+    pub(crate) awaited: Awaited,
+    pub(crate) deadline: Option<Deadline>,
+    pub(crate) at_deadline: Answer,
+    pub(crate) interruption: Interruption,
+    pub(crate) rest: Option<Rest>,
+    /// Whether the awaited event may have happened. Another thread can undo it before this one gets its turn.
+    pub(crate) is_woken: bool,
+    pub(crate) may_have_signal: bool,
+}
+
+impl Wait {
+    /// A wait that returns 0 at its deadline. Its first turn shows whether the event has happened already.
+    pub(crate) fn new(awaited: Awaited, deadline: Option<Deadline>, interruption: Interruption) -> Wait {
+        // Only these calls can see a signal that was blocked until now.
+        let may_have_signal =
+            matches!(interruption, Interruption::Masked(_)) || matches!(awaited, Awaited::Signal(1..));
+        let is_woken = may_have_signal || matches!(awaited, Awaited::Descriptors(_) | Awaited::Child(_));
+        Wait {
+            awaited,
+            deadline,
+            at_deadline: Answer::Return(0),
+            interruption,
+            rest: None,
+            is_woken,
+            may_have_signal,
+        }
+    }
+
+    /// A call that gets its answer at a deadline, whatever happens until then.
+    pub(crate) fn delayed(answer: Answer, deadline: Deadline) -> Wait {
+        Wait { at_deadline: answer, ..Wait::new(Awaited::Turn, Some(deadline), Interruption::Never) }
+    }
+
+    pub(crate) fn is_due(&self, clock: &Clock) -> bool {
+        self.is_woken || self.has_expired(clock)
+    }
+
+    pub(crate) fn has_expired(&self, clock: &Clock) -> bool {
+        self.deadline.is_some_and(|deadline| clock.has_passed(deadline))
+    }
+}
+
+/// A call that gets this answer at the next turn of its thread.
+impl From<Answer> for Wait {
+    fn from(answer: Answer) -> Wait {
+        Wait::delayed(answer, Deadline::PAST)
+    }
+}
