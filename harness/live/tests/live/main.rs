@@ -24,6 +24,7 @@ mod network;
 mod processes;
 mod programs;
 mod start;
+mod virtual_time;
 
 use std::io::Read;
 use std::path::Path;
@@ -31,7 +32,7 @@ use std::process::ExitCode;
 
 use libtest_mimic::{Arguments, Trial};
 use rashomon_core::{AnySystem, FabricKind};
-use rashomon_live::Subprocess;
+use rashomon_live::{Subprocess, check_virtual_time};
 
 /// The name of a test, a function that panics if it fails, and the checks of its requirements.
 type Test = (&'static str, fn(), &'static [fn() -> Result<(), String>]);
@@ -100,6 +101,7 @@ fn run_tests() -> ExitCode {
         programs::TESTS,
         crashes::TESTS,
         client_programs::TESTS,
+        virtual_time::TESTS,
     ];
     let mut arguments = Arguments::from_args();
     // Each test starts a cluster, which needs the cores.
