@@ -1,4 +1,4 @@
-//! The bugs of programs that run in real time. An attempt is one `rashomon explore`.
+//! The bugs of programs. An attempt is one `rashomon explore`.
 
 use std::fs;
 use std::path::Path;

@@ -1,4 +1,4 @@
-//! Tests of the features that need the tun network or FUSE.
+//! Tests of the features that need the tun network, FUSE or virtual time.
 //!
 //! They have their own `main`, because `#[test]` cannot ignore a test depending on the machine. The compiler
 //! reports a test that is missing from the list as dead code. The longest ones need a `RASHOMON_EFFORT`
@@ -12,13 +12,14 @@ mod suite;
 #[expect(dead_code, reason = "these tests use only a part")]
 #[path = "../support/mod.rs"]
 mod support;
+mod virtual_time;
 
 use std::process::ExitCode;
 use std::thread;
 
 use libtest_mimic::{Arguments, Trial};
 
-use support::machine::{self, DISKS, TUN};
+use support::machine::{self, DISKS, TUN, VIRTUAL_TIME};
 use support::starvation::{may_skip, skip_if_starved};
 
 macro_rules! needing {
@@ -64,6 +65,16 @@ fn main() -> ExitCode {
         images::the_layer_has_crash_points_and_keeps_what_was_deleted_from_the_image,
         images::a_service_starts_after_its_job_and_its_secrets_stay_out_of_the_results,
         images::what_the_first_start_writes_is_durable_unless_the_role_asks_for_faults,
+    ]);
+    trials.extend(needing![
+        [VIRTUAL_TIME]:
+        virtual_time::each_workload_is_valid_and_shows_its_bug,
+        virtual_time::a_seed_repeats_its_history_and_its_logs,
+        virtual_time::a_search_finds_a_bug_in_virtual_time_and_shrinks_it_there,
+        virtual_time::a_program_that_exits_is_invalid_and_one_that_cannot_be_simulated_is_unknown,
+        virtual_time::what_only_real_time_has_is_refused_with_its_cause,
+        virtual_time::a_search_goes_on_in_real_time_with_the_reason,
+        virtual_time::no_process_outlives_a_killed_harness,
     ]);
     // Searches, and tests with several long runs.
     if cases::cases(1) > 1 {

@@ -8,6 +8,8 @@ use serde_json::Value;
 pub(crate) const TUN: &str = "tun network";
 /// The name of the check for disks that can lose unsynced data.
 pub(crate) const DISKS: &str = "disks of programs";
+/// The name of the check for programs in virtual time.
+pub(crate) const VIRTUAL_TIME: &str = "virtual time";
 
 /// The result of one check of `rashomon doctor`. The error is its row in the output.
 pub(crate) fn check(name: &str) -> Result<(), String> {

@@ -1,5 +1,6 @@
-//! Each reference system in virtual time: one run, and a sweep.
+//! Each reference system in virtual time: one run, and a sweep. Also one run of a program.
 
+use super::needs_one_of;
 use crate::speed::catalogue::{Catalogue, System};
 use crate::speed::feature::{Feature, Size, Step};
 
@@ -12,5 +13,23 @@ pub(super) fn features(catalogue: &Catalogue, Size { seed, scale }: Size) -> Vec
             Feature::new(format!("sweep {name}"), [Step::valid(sweep)]),
         ]
     };
-    catalogue.reference_systems().flat_map(of_system).collect()
+    catalogue.reference_systems().flat_map(of_system).chain([program(seed, scale)]).collect()
+}
+
+/// The example Raft in Python, with partitions and kills.
+fn program(seed: u64, scale: u64) -> Feature {
+    let system = "name = 'raft'\nworkloads = ['register']\ndurable = true\nclient.maelstrom = {}\n\
+                  node.command = 'python3 ./raft.py'";
+    let files = [
+        ("raft.toml", system),
+        ("raft.py", include_str!("../../../../examples/maelstrom/python/raft.py")),
+        ("node.py", include_str!("../../../../examples/maelstrom/python/node.py")),
+    ];
+    let run = format!(
+        "sim raft.toml --seed {seed} --rate 10 --nemesis partition,kill --time-limit {}s",
+        30 * scale
+    );
+    let steps = files.into_iter().map(|(name, text)| Step::File { name, text: text.to_owned() });
+    let steps: Vec<Step> = steps.chain([Step::valid(run)]).collect();
+    Feature { skipped: needs_one_of(&["python3"]), ..Feature::new("sim of a program", steps) }
 }
