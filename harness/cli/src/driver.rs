@@ -3,7 +3,7 @@
 use std::ops::ControlFlow;
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::mpsc::channel;
+use std::sync::mpsc::{RecvTimeoutError, channel};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
@@ -126,14 +126,18 @@ impl Driver {
         Driver { shared, environment: Environment::Simulation, jobs, ..self.clone() }
     }
 
-    /// Calls `work` with a flag that is set when the budget has time only for the report.
+    /// Calls `work` with a flag that is set after Ctrl-C, or when the budget has time only for the report.
     pub(crate) fn with_alarm<T>(&self, work: impl FnOnce(&AtomicBool) -> T) -> T {
-        let (time, alarm) = (self.shared.budget.left_before_report(), &AtomicBool::new(false));
+        const POLL: Duration = Duration::from_millis(20);
+        let alarm = &AtomicBool::new(false);
         std::thread::scope(|scope| {
             // Dropping the sender wakes the thread.
             let (_working, ended) = channel::<()>();
             scope.spawn(move || {
-                let _ = ended.recv_timeout(time.unwrap_or(Duration::MAX));
+                let is_due = || {
+                    self.is_interrupted() || self.shared.budget.left_before_report() == Some(Duration::ZERO)
+                };
+                while !is_due() && ended.recv_timeout(POLL) == Err(RecvTimeoutError::Timeout) {}
                 alarm.store(true, Ordering::Relaxed);
             });
             work(alarm)

@@ -179,6 +179,9 @@ impl rashomon_sim::Program for SimulatedProgram {
             transfer.end_log();
         }
         self.network.take_notices(id, effects);
+        if effects.iter().any(|effect| matches!(effect, ProgramEffect::Ready)) {
+            scheduler.end_start();
+        }
         effects.extend((0..scheduler.take_syncs()).map(|_| ProgramEffect::Sync));
         let is_message = |effect: &ProgramEffect| {
             matches!(effect, ProgramEffect::Ready | ProgramEffect::Send(..) | ProgramEffect::Reply(..))

@@ -82,7 +82,6 @@ pub struct CheckedRun {
 impl CheckedRun {
     /// Checks a history in memory. `own` has the checkers that are not in the registry.
     pub fn in_memory(facts: Facts, history: History, own: &[ExternalChecker], limits: Limits) -> CheckedRun {
-        let limits = with_enough_descriptions(limits, &facts);
         let mut verdicts = ask(&facts.rules.checkers, own, &facts, &history, limits);
         // The durability check takes linear time, so it runs even if the other checkers have used up the time
         // limit.
@@ -98,11 +97,15 @@ impl CheckedRun {
         mut facts: Facts,
         own: &[ExternalChecker],
         commands: Option<Box<dyn Commands>>,
-        limits: Limits,
+        mut limits: Limits,
     ) -> Result<CheckedRun, StoreError> {
         let has_failed = |recovery: &RecoveryFacts| !matches!(recovery.outcome(false), Outcome::Passed);
         facts.record.failed_recoveries = folder.recoveries(has_failed)?.unwrap_or_default();
-        let limits = with_enough_descriptions(limits, &facts);
+        // An anomaly without a description can be neither blamed on a fault nor matched with a `[[known]]`
+        // entry.
+        if facts.rules.is_program {
+            limits.described = MAX_MATCHED;
+        }
         // The commands of a custom workload need the whole history.
         let in_memory = if facts.rules.has_custom_workload { u64::MAX } else { limits.in_memory };
         let mut run = if let Some(file) = HistoryFile::longer_than(in_memory, folder.history_file()) {
@@ -159,12 +162,6 @@ impl CheckedRun {
         self.facts.model_results.append(self.model_results.get_mut());
         (self.facts, self.history)
     }
-}
-
-/// An anomaly of a program that has no description can be neither blamed on a fault nor matched with a
-/// `[[known]]` entry.
-fn with_enough_descriptions(limits: Limits, facts: &Facts) -> Limits {
-    if facts.rules.is_program { Limits { described: MAX_MATCHED, ..limits } } else { limits }
 }
 
 /// Runs each of the named checkers, with the promises in `facts`. The verdict of a checker that panics is

@@ -133,7 +133,7 @@ pub(crate) fn no_process_outlives_a_killed_harness() {
             std::thread::sleep(Duration::from_millis(10));
         }
     };
-    let mut command = support::command(&folder, "sim ./node --seed 1 -t 10h --nemesis none");
+    let mut command = support::command(&folder, "sim ./node --seed 1 -t 1h --nemesis none");
     let mut harness = command.stdout(Stdio::null()).stderr(Stdio::null()).spawn().unwrap();
     await_that(true);
     harness.kill().unwrap();

@@ -26,8 +26,13 @@ const SHORT: Duration = Duration::from_millis(1);
 const MAX_BUSY_QUANTA: u32 = 500;
 /// After so many calls that [pass](Answer::Pass) in a row, a thread yields, since it may be polling a file.
 const MAX_PASSES: u32 = 4096;
-/// The most real time that a virtual second may take.
+/// A thread that can go on must compete with the others after one in this many turns. More changes would make
+/// threads queue for locks, such as that of Python's interpreter, which needs twice as many turns.
+const TURNS_PER_CHANGE: u32 = 8;
+/// The most real time that a virtual second may take during the start, which may include a compiler.
 pub(crate) const MAX_REAL_TIME: Duration = Duration::from_mins(1);
+/// The same after the start.
+const MAX_LATER_REAL_TIME: Duration = Duration::from_secs(15);
 
 /// The caller's ends of the pipes of a program.
 pub trait Streams {
@@ -71,6 +76,9 @@ pub struct Scheduler {
     pub(crate) futex_waits: u64,
     pub(crate) syncs: u64,
     pub(crate) refused: Option<&'static str>,
+    /// The thread that had the last turn.
+    last_thread: Option<u32>,
+    has_started: bool,
     passes: u32,
     busy_quanta: u32,
     /// The current virtual second, and the real time that it has taken.
@@ -100,6 +108,8 @@ impl Scheduler {
             futex_waits: 0,
             syncs: 0,
             refused: None,
+            last_thread: None,
+            has_started: false,
             passes: 0,
             busy_quanta: 0,
             cost: (0, Duration::ZERO),
@@ -117,9 +127,15 @@ impl Scheduler {
         let progress = self.run_quantum(streams)?;
         let second = clocks.monotonic.as_secs();
         let earlier = if self.cost.0 == second { self.cost.1 } else { Duration::ZERO };
+        let limit = if self.has_started { MAX_LATER_REAL_TIME } else { MAX_REAL_TIME };
         // A single long quantum is a harness that was suspended. `arrivals` finds a thread that is stuck.
-        self.cost = (second, earlier + begun.elapsed().min(MAX_REAL_TIME / 10));
-        if self.cost.1 > MAX_REAL_TIME { Err(Obstacle::Slow(MAX_REAL_TIME)) } else { Ok(progress) }
+        self.cost = (second, earlier + begun.elapsed().min(limit / 5));
+        if self.cost.1 > limit { Err(Obstacle::Slow(limit)) } else { Ok(progress) }
+    }
+
+    /// Says that the program has finished its start, which lowers the real time that it may take.
+    pub fn end_start(&mut self) {
+        (self.has_started, self.cost.1) = (true, Duration::ZERO);
     }
 
     /// How many syncs the program has begun since the last call.
@@ -191,8 +207,10 @@ impl Scheduler {
             return Some(position);
         }
         let due = || waits().filter(|(_, wait)| wait.is_due(&self.clock)).map(|(position, _)| position);
+        let last = due().find(|position| Some(self.threads[*position].id) == self.last_thread);
         match due().count() {
             0 | 1 => due().next(),
+            _ if last.is_some() && !self.choices.random_ratio(1, TURNS_PER_CHANGE) => last,
             count => due().nth(self.choices.random_range(0..count)),
         }
     }
@@ -205,6 +223,7 @@ impl Scheduler {
         let call = *call;
         if let Some(answer) = calls::finish(self, call, wait)? {
             self.threads[position].state = State::Running;
+            self.last_thread = Some(call.thread);
             return self.answer(position, call, answer);
         }
         if let Some(wait) = self.threads[position].wait_mut() {
@@ -242,7 +261,7 @@ impl Scheduler {
     }
 
     fn come_to_rest(&mut self) -> Progress {
-        self.busy_quanta = 0;
+        (self.busy_quanta, self.last_thread) = (0, None);
         for thread in &mut self.threads {
             let deadline = thread.wait().and_then(|wait| wait.deadline);
             if deadline.is_none_or(|deadline| self.clock.until(deadline) > SHORT) {

@@ -55,6 +55,7 @@ pub(crate) fn for_search(asked: &Plan) -> PlanFile {
         // A requested isolation level is tied to the workload.
         workload: if has_default_isolation { drawn.workload } else { None },
         rate,
+        time_limit: simulated_length(asked),
         // At least two clients per node: one that stays with the node during a fault, and one that moves on.
         concurrency: Some(
             usize::from(asked.nodes.max(3)) * if is_busy { 8 } else { rng.random_range(2..=4) },
@@ -73,6 +74,14 @@ pub(crate) fn for_search(asked: &Plan) -> PlanFile {
         nemesis: Some(Nemesis::Random(random)),
         ..PlanFile::default()
     }
+}
+
+/// The time limit of a program in virtual time. A violation shows only when its run has ended, so most runs are
+/// short. The others have the default, which has room for every trial.
+fn simulated_length(asked: &Plan) -> Option<Duration> {
+    let lengths = [Some(LENGTH), Some(LENGTH * 2), Some(LENGTH * 2), None];
+    let drawn = lengths.choose(&mut asked.seed.split("length").rng()).copied().flatten();
+    drawn.filter(|_| asked.world.simulates_program && asked.nemesis.random().is_some())
 }
 
 /// Chooses the kinds of fault for a seed from `pool`: one kind each from at least half of the

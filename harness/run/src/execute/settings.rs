@@ -65,7 +65,8 @@ impl Settings {
     /// For a search, the command names the stored plan. The seed is not enough, since the earlier runs of a
     /// search decide which trials a run has.
     pub(super) fn trial_command(&self, plan: &Plan, folder: &RunFolder, trial: &str) -> Option<String> {
-        if !can_select(plan, trial) {
+        // A simulation has a command that repeats it exactly.
+        if !can_select(plan, trial) || self.command.verb() == Some("sim") {
             return None;
         }
         let of_plan = || self.command.test_of(["--plan", folder.plan_file().to_str()?, "--only", trial]);

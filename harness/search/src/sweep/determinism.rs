@@ -82,6 +82,10 @@ impl Mismatch {
             return None;
         }
         let [one, other] = verdicts.map(|verdict| Finding::first(&verdict.checkers));
+        // The verdict of a stored run orders the anomalies of a program by their causes.
+        if one.as_ref().is_some_and(|first| first.among(&verdicts[1].checkers).next().is_some()) {
+            return None;
+        }
         Mismatch::find("findings", [one.as_slice(), other.as_slice()], Finding::to_string)
     }
 

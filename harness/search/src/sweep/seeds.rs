@@ -102,7 +102,9 @@ impl SeedRun {
             }
         };
         let mut difference = None;
-        if is_first || is_failure(&run.verdict) {
+        // A run of a program takes seconds. If it has a violation, the run that stores its files is the second.
+        let is_repeated = if is_failure(&run.verdict) { !plan.system.kind.is_program() } else { is_first };
+        if is_repeated {
             let rerun = if is_failure(&run.verdict) {
                 determinism::run(&plan, false)
             } else {

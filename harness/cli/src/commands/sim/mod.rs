@@ -206,9 +206,10 @@ fn run_seeds(
     let record = |Turn { system, number, .. }, sweep: &mut Sweep, run: Option<SeedRun>| {
         let Some(run) = run else {
             // Only the first seed shows that the system is deterministic.
-            return sweep
-                .errors
-                .extend((number == 0).then(|| "the --budget ended before the first seed".to_owned()));
+            return sweep.errors.extend(
+                (number == 0 && !driver.is_interrupted())
+                    .then(|| "the --budget ended before the first seed".to_owned()),
+            );
         };
         let case = &run.case;
         let done = view.count_case();
