@@ -229,6 +229,8 @@ pub fn describe_fields(plan: &Plan) -> String {
     let Timing { message, sync, .. } = plan.simulation.timing;
     if plan.nemesis.adaptive().is_none() && !plan.system.kind.is_black_box() {
         let _ = write!(text, "; messages up to {:?}, syncs up to {:?}", message.at_most, sync.at_most);
+    } else if plan.world.simulates_program {
+        let _ = write!(text, "; messages up to {:?}", message.at_most);
     }
     text.push_str(if plan.simulation.small_limits { "; small limits" } else { "" });
     for (name, value) in &plan.options {

@@ -8,10 +8,11 @@ use std::time::Duration;
 use rand::RngExt;
 use rand::seq::{IndexedRandom, SliceRandom};
 use rashomon_core::generator::{Mix, MixOption};
-use rashomon_core::{FaultKind, OrderBy, SearchGroup, Seed};
+use rashomon_core::{DurationRange, FaultKind, OrderBy, SearchGroup, Seed};
+use rashomon_sim::Timing;
 
 use super::{Feature, Profile, draw};
-use crate::{AdaptiveOptions, DEFAULT_KINDS, Nemesis, Plan, PlanFile, Random, System};
+use crate::{AdaptiveOptions, DEFAULT_KINDS, Nemesis, Plan, PlanFile, Random, Simulation, System};
 
 /// Minimum length of a run.
 const LENGTH: Duration = Duration::from_secs(30);
@@ -56,6 +57,7 @@ pub(crate) fn for_search(asked: &Plan) -> PlanFile {
         workload: if has_default_isolation { drawn.workload } else { None },
         rate,
         time_limit: simulated_length(asked),
+        simulation: slow_network(asked),
         // At least two clients per node: one that stays with the node during a fault, and one that moves on.
         concurrency: Some(
             usize::from(asked.nodes.max(3)) * if is_busy { 8 } else { rng.random_range(2..=4) },
@@ -82,6 +84,13 @@ fn simulated_length(asked: &Plan) -> Option<Duration> {
     let lengths = [Some(LENGTH), Some(LENGTH * 2), Some(LENGTH * 2), None];
     let drawn = lengths.choose(&mut asked.seed.split("length").rng()).copied().flatten();
     drawn.filter(|_| asked.world.simulates_program && asked.nemesis.random().is_some())
+}
+
+/// Half of the seeds give a program in virtual time slower messages, so that rounds of its protocol overlap.
+fn slow_network(asked: &Plan) -> Option<Simulation> {
+    let timing = Timing { message: DurationRange::micros(2_000, 10_000), ..Timing::default() };
+    let is_slow = asked.world.simulates_program && asked.seed.split("slow network").rng().random_bool(0.5);
+    is_slow.then(|| Simulation { timing, ..Simulation::default() })
 }
 
 /// Chooses the kinds of fault for a seed from `pool`: one kind each from at least half of the

@@ -5,13 +5,16 @@ use std::time::Duration;
 
 use rashomon_core::erased::AnyValue;
 use rashomon_core::{
-    AnyProbe, Diagnostics, EndCause, Event, Link, NodeId, ProbeKind, Setup, Ticket, Time, TraceEvent,
-    WorldError,
+    AnyProbe, Diagnostics, DurationRange, EndCause, Event, Link, NodeId, ProbeKind, Setup, Ticket, Time,
+    TraceEvent, WorldError,
 };
 
 use super::{Code, Scheduled, SimWorld};
 use crate::machine::{Envelope, ProcessState};
 use crate::{Config, NodeClocks, Program, ProgramEffect};
+
+/// A process that wants to run again within this time is still busy.
+const SHORTEST_REST: Duration = Duration::from_millis(2);
 
 impl SimWorld {
     /// Starts the process of every node, and lets time pass until all are ready.
@@ -143,13 +146,22 @@ impl SimWorld {
                 self.report(node, ProbeKind::SYNC);
             }
             ProgramEffect::InvalidOutput(line) => self.events.push_back(Event::InvalidOutput { node, line }),
-            ProgramEffect::WakeUp(reading) => {
-                self.wake_program_at(node, self.machine(node).monotonic.instant(reading))
-            }
+            ProgramEffect::WakeUp(reading) => self.wake_program_at(node, self.time_of_timer(node, reading)),
             ProgramEffect::Prompt(other) => self.wake_program_at(other, at),
             ProgramEffect::Exit(report) => self.crash(node, report),
             ProgramEffect::BeyondLimit(reason) => self.abandon(node, reason),
         }
+    }
+
+    /// When a node wakes for a deadline on its clock. After a real rest it is late by up to the time of a
+    /// message. Otherwise nodes with equal timeouts would stay in step forever, which real ones do not.
+    fn time_of_timer(&self, node: NodeId, reading: Time) -> Time {
+        let due = self.machine(node).monotonic.instant(reading);
+        if due.since(self.now) <= SHORTEST_REST {
+            return due;
+        }
+        let lateness = DurationRange { at_least: Duration::ZERO, ..self.config.timing.message };
+        due + lateness.draw(self.seeds.resume.split_number(node.0.into()).split_number(reading.0))
     }
 
     /// All messages of a link take the same time, since a pipe keeps their order.
