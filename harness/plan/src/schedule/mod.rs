@@ -8,10 +8,11 @@ mod clients;
 mod file;
 
 use std::collections::BTreeMap;
+use std::ops::Range;
 use std::time::Duration;
 
 use rashomon_core::generator::{Invocation, Mix};
-use rashomon_core::{FabricKind, History, Kind, Link, NodeId, Process, Time};
+use rashomon_core::{FabricKind, History, Kind, Link, NodeId, Process, Seed, Time};
 use rashomon_results::{ScheduleEntry, Shrunk};
 use rashomon_sim::Override;
 use rashomon_workloads::Workload;
@@ -124,6 +125,34 @@ impl Schedule {
             .with(|plan| (plan.time_limit, plan.nemesis) = (limit, Nemesis::Recorded(faults.collect())));
         let ops = self.ops.iter().filter(|op| op.at < limit).cloned().collect();
         Schedule { plan, ops, ..self.clone() }
+    }
+
+    /// The schedule without a span of time. What comes later moves forward.
+    pub fn without(&self, span: Range<Duration>) -> Schedule {
+        let moved = |at: Duration| at.min(span.start) + at.saturating_sub(span.end);
+        let is_gone = |fault: &&RecordedFault| {
+            span.contains(&fault.at) && fault.until.is_some_and(|until| until < span.end)
+        };
+        let faults = self.faults().iter().filter(|fault| !is_gone(fault));
+        let faults = faults.map(|fault| RecordedFault {
+            at: moved(fault.at),
+            until: fault.until.map(moved),
+            ..fault.clone()
+        });
+        let plan = self.plan.with(|plan| {
+            (plan.time_limit, plan.nemesis) = (moved(plan.time_limit), Nemesis::Recorded(faults.collect()));
+        });
+        let ops = self.ops.iter().filter(|op| !span.contains(&op.at));
+        Schedule {
+            plan,
+            ops: ops.map(|op| ScheduledOp { at: moved(op.at), ..op.clone() }).collect(),
+            ..self.clone()
+        }
+    }
+
+    /// The same lists, with other random choices of the nodes and the network.
+    pub fn with_seed(&self, seed: u64) -> Schedule {
+        Schedule { plan: self.plan.with(|plan| plan.seed = Seed(seed)), ..self.clone() }
     }
 
     /// The clients, each with the node that it prefers.

@@ -258,6 +258,9 @@ fn many(
     }
     let suite = selection.join(parts, driver);
     sort_by_finding(&suite, &mut kept, |run| &run.outcome);
+    if let Some(Err(error)) = kept.first().map(|run| run.outcome.folder.make_latest()) {
+        return fail(Exit::Harness, &error);
+    }
     let exit =
         conclude_suite(&suite, Some(unfinished), kept.first().map(|run| &run.outcome), &arguments.output);
     if arguments.output.prints_each_run() {

@@ -20,7 +20,7 @@ use std::time::Instant;
 use rashomon_core::{Class, Time, TraceEvent, Validity, Verdict, WorldError};
 use rashomon_plan::schedule::Schedule;
 use rashomon_plan::{Plan, RecordedFault};
-use rashomon_results::{CommandLine, Finding, Shrunk, Size};
+use rashomon_results::{CommandLine, Finding, ScheduleEntry, Shrunk, Size};
 use rashomon_run::progress::NoObserver;
 use rashomon_run::{SimulatedRun, Source, simulate};
 use rashomon_verdict::check::Limits;
@@ -91,8 +91,15 @@ pub fn shrink(
         .checkers
         .iter()
         .any(|checker| checker.checker == finding.checker && is_stuck(checker, &plan));
-    let current = if !needs_closing && search.fails(&whole).is_some() {
-        passes::all(&search, &whole)
+    let listed = if needs_closing {
+        None
+    } else if plan.system.kind.is_program() {
+        window(&search, &plan, &original, &finding)
+    } else {
+        search.fails(&whole).map(|_| whole.clone())
+    };
+    let current = if let Some(listed) = listed {
+        passes::all(&search, &listed)
     } else if search.fails(&generated).is_some() {
         // These faults follow a warm-up, as those of the original run did.
         let start = original.verdict.totals.start.since(Time::ZERO);
@@ -120,6 +127,20 @@ pub fn shrink(
         unfinished: search.is_over(),
     };
     Ok(Schedule { shrunk: Some(shrunk), ..current })
+}
+
+/// A short list of operations and faults with which a program has the finding of its `original` run.
+fn window(
+    search: &Shrinker<'_>,
+    plan: &Plan,
+    original: &SimulatedRun,
+    finding: &Finding,
+) -> Option<Schedule> {
+    // A fault that waited for a message again would miss the operations of its time.
+    let timed = |entry: &ScheduleEntry| ScheduleEntry { point: None, waited: None, ..entry.clone() };
+    let whole = Schedule::of(plan, &original.history, &Vec::from_iter(original.schedule.iter().map(timed)));
+    let found = search::found_at(finding, &original.verdict, &original.history)?;
+    passes::window::shortest(search, &whole, found, original.verdict.totals.first_ok.unwrap_or_default())
 }
 
 fn is_stuck(verdict: &Verdict, plan: &Plan) -> bool {

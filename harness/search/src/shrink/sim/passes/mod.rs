@@ -11,6 +11,7 @@ mod faults;
 pub(super) mod generated;
 mod idle_time;
 mod messages;
+pub(super) mod window;
 
 use std::time::Duration;
 
