@@ -31,6 +31,8 @@ pub struct ConsumerGroup {
     clients: SmallMap<usize, Client>,
     /// Whether `kafka` learns of the acknowledged messages, so that the final polls wait for them.
     may_lag: bool,
+    /// The member that has just been given logs or messages.
+    busy_member: Option<usize>,
 }
 
 /// The state of one client, as a producer and as a member of the group.
@@ -110,7 +112,25 @@ impl ConsumerGroup {
 
     /// Creates the workload for one run.
     pub fn new() -> ConsumerGroup {
-        ConsumerGroup { kafka: Kafka::new(), last_sent: 0, clients: SmallMap::new(), may_lag: false }
+        ConsumerGroup {
+            kafka: Kafka::new(),
+            last_sent: 0,
+            clients: SmallMap::new(),
+            may_lag: false,
+            busy_member: None,
+        }
+    }
+
+    /// Now and then, lets a member poll its new logs or commit its new messages at once. At a low rate, members
+    /// time out so often that a generation would end before their next turn, and the group would stand still.
+    fn follow_up(&mut self, context: &mut GeneratorContext<'_>) -> Option<Next<Invocation>> {
+        let is_due = |thread: &usize| context.free.contains(thread) && context.rng.random_ratio(1, 3);
+        let thread = self.busy_member.take().filter(is_due)?;
+        let client = self.clients.get(&thread)?;
+        let generation = client.generation?;
+        let invocation =
+            if client.first.is_empty() { client.poll(generation) } else { client.commit(generation) };
+        Some(Next::Do(thread, invocation))
     }
 }
 
@@ -126,10 +146,21 @@ impl Client {
         let last = &self.consumer.uncommitted;
         self.first.iter().filter_map(|(log, first)| Some((log, (*first, *last.get(log)?)))).collect()
     }
+
+    fn poll(&self, generation: u64) -> Invocation {
+        invocation("poll", json!([["poll", generation, self.consumer.next]]))
+    }
+
+    fn commit(&self, generation: u64) -> Invocation {
+        invocation("commit", json!({"generation": generation, "offsets": self.processed()}))
+    }
 }
 
 impl Generator<Invocation> for ConsumerGroup {
     fn next(&mut self, context: &mut GeneratorContext<'_>) -> Next<Invocation> {
+        if let Some(next) = self.follow_up(context) {
+            return next;
+        }
         let thread = context.thread();
         let client = self.clients.entry(thread).or_default();
         let Some(epoch) = client.epoch.filter(|_| !context.rng.random_ratio(1, 50)) else {
@@ -142,12 +173,9 @@ impl Generator<Invocation> for ConsumerGroup {
             Some(_) if kind == 0 && client.consumer.next.is_empty() => invocation("subscribe", json!(LOGS)),
             Some(generation) if kind < 4 && !client.first.is_empty() => {
                 // A few commits name an earlier generation, and must fail.
-                let generation = generation.saturating_sub(context.rng.random_ratio(1, 6).into());
-                invocation("commit", json!({"generation": generation, "offsets": client.processed()}))
+                client.commit(generation.saturating_sub(context.rng.random_ratio(1, 6).into()))
             }
-            Some(generation) if kind >= 12 && !client.consumer.next.is_empty() => {
-                invocation("poll", json!([["poll", generation, client.consumer.next]]))
-            }
+            Some(generation) if kind >= 12 && !client.consumer.next.is_empty() => client.poll(generation),
             Some(_) => {
                 self.last_sent += 1;
                 let log = LOGS[context.rng.random_range(0..LOGS.len())];
@@ -175,11 +203,15 @@ impl Generator<Invocation> for ConsumerGroup {
                 client.generation = op.value["generation"].as_u64();
                 client.consumer = Consumer { next, uncommitted: Offsets::new() };
                 client.first.clear();
+                if !client.consumer.next.is_empty() {
+                    self.busy_member = Some(thread);
+                }
             }
             (Kind::Ok, "poll") => {
                 for (log, entries) in op.value[0][1].as_object().into_iter().flatten() {
                     if let Some(first) = entries[0][0].as_u64() {
                         client.first.entry(log.clone()).or_insert(first);
+                        self.busy_member = Some(thread);
                     }
                 }
                 client.consumer.advance(op);
