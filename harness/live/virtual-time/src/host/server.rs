@@ -10,8 +10,8 @@ use std::os::unix::process::CommandExt;
 use std::process::Command;
 
 use rashomon_linux::seccomp::Observer;
-use rashomon_linux::{doing, namespace, run_in_child};
-use rashomon_process::privileges;
+use rashomon_linux::{Ids, doing, enter_mapped_user_namespace, namespace, run_in_child};
+use rashomon_process::privileges::{self, Access};
 use rustix::mount::{MountFlags, mount};
 use rustix::process::{WaitOptions, setsid, wait};
 
@@ -38,7 +38,12 @@ fn report(channel: &Channel, result: io::Result<()>) -> i32 {
 }
 
 fn enter_namespaces() -> io::Result<()> {
-    privileges::acquire()?;
+    // A run must not depend on who starts it, and Java looks up its user. So every program runs as root.
+    if privileges::acquire()? == Access::UserNamespace
+        && let Some(maps) = Ids::One.container_maps(0, 0)
+    {
+        enter_mapped_user_namespace(&maps).map_err(doing("becoming root of a user namespace"))?;
+    }
     namespace::own_mounts().map_err(doing("creating a mount namespace"))?;
     namespace::own_process_ids().map_err(doing("creating a PID namespace"))?;
     namespace::fix_addresses_and_timeouts().map_err(doing("turning off random addresses"))
