@@ -121,8 +121,9 @@ impl ConsumerGroup {
         }
     }
 
-    /// Now and then, lets a member poll its new logs or commit its new messages at once. At a low rate, members
-    /// time out so often that a generation would end before their next turn, and the group would stand still.
+    /// Now and then, lets a member poll its new logs or commit its new messages at once. At a low rate,
+    /// members time out so often that a generation would end before their next turn, and the group would
+    /// stand still.
     fn follow_up(&mut self, context: &mut GeneratorContext<'_>) -> Option<Next<Invocation>> {
         let is_due = |thread: &usize| context.free.contains(thread) && context.rng.random_ratio(1, 3);
         let thread = self.busy_member.take().filter(is_due)?;

@@ -1,7 +1,7 @@
 //! A program for Maelstrom as the nodes of a simulated world.
 //!
-//! Each node has the same command and the same pipes as in real time. A [`Scheduler`] decides when its threads
-//! run.
+//! Each node has the same command and the same pipes as in real time. A [`Scheduler`] decides when its
+//! threads run.
 
 use std::collections::BTreeMap;
 use std::io::{self, PipeReader, Read};
@@ -27,8 +27,8 @@ use rashomon_virtual_time::{Clocks, FOLDER, Host, Obstacle, Progress, Scheduler,
 
 /// What the monotonic clock of each node shows when a run begins.
 const UPTIME: Duration = Duration::from_hours(24);
-/// The wall clocks begin in the year after this time, at the start of 2030. Programs that seed their generator
-/// with the time thus draw other numbers for each seed.
+/// The wall clocks begin in the year after this time, at the start of 2030. Programs that seed their
+/// generator with the time thus draw other numbers for each seed.
 const FIRST_DATE: Duration = Duration::from_hours(525_960);
 const YEAR: Duration = Duration::from_hours(8760);
 /// How many bytes may pass through the pipes of a node while no virtual time passes.
@@ -118,7 +118,7 @@ impl SimulatedProgram {
         let [input, output] = self.network.router.connect(id, incarnation)?;
         let (log, errors) = io::pipe()?;
         rustix::io::ioctl_fionbio(&log, true)?;
-        let scheduler = self.host.spawn(&command.command(), [input, output, errors.into()], seed)?;
+        let scheduler = self.host.spawn(&command.command(), &[input, output, errors.into()], seed)?;
         let node = self.nodes.get_mut(&id).expect("the node exists");
         node.watch.follow(context);
         node.last_lines = LastLines::default();
@@ -247,10 +247,10 @@ impl rashomon_sim::Program for SimulatedProgram {
 impl Network {
     /// Handles the next line of a node's output. Returns false if there is none.
     fn receive(&mut self, node: NodeId, effects: &mut Vec<ProgramEffect>) -> bool {
-        let mut line = Vec::new();
-        match self.router.receive(node, &mut line) {
+        let mut text = Vec::new();
+        match self.router.receive(node, &mut text) {
             Received::Message(link, _) if link.to == NodeId::CLIENTS => {
-                self.router.send(link, &line);
+                self.router.send(link, &text);
                 self.attempts.retain(|_, (number, reply)| {
                     let Some(end) = reply.answer() else { return true };
                     effects.push(ProgramEffect::Reply(*number, end));
@@ -258,13 +258,13 @@ impl Network {
                 });
             }
             Received::Message(link, _) => {
-                effects.push(ProgramEffect::Send(link.to, AnyValue::new(Line::from(line))))
+                effects.push(ProgramEffect::Send(link.to, AnyValue::new(Line::from(text))));
             }
             Received::OfService(..) => {
                 let (link, sequence) = (Link { from: node, to: node }, 2 * self.replies_of_services);
                 self.replies_of_services += 1;
                 let delay = self.router.latency(link, sequence) + self.router.latency(link, sequence + 1);
-                effects.push(ProgramEffect::ServiceReply(delay, AnyValue::new(Line::from(line))));
+                effects.push(ProgramEffect::ServiceReply(delay, AnyValue::new(Line::from(text))));
             }
             Received::Handled | Received::Stray => {}
             Received::Nothing => return false,

@@ -12,7 +12,8 @@ use rashomon_core::{Link, NodeId, Seed, Time};
 ///
 /// The same calls must give the same effects.
 pub trait Program: Any + Send {
-    /// Starts a process for a node, with the files of its earlier ones. An error says why that is not possible.
+    /// Starts a process for a node, with the files of its earlier ones. An error says why that is not
+    /// possible.
     fn start(&mut self, node: NodeId, incarnation: u32, seed: Seed) -> Result<(), String>;
 
     /// Ends the processes of a node, if it has any.

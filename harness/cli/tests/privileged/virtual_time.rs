@@ -60,7 +60,7 @@ pub(crate) fn a_seed_repeats_its_history_and_its_logs() {
             .map(|file| read(&folder, &format!("runs/latest/{file}")))
     };
     let [first, again, other] = [1, 1, 2].map(files);
-    assert!(first == again);
+    assert_eq!(first, again);
     assert!(first.iter().zip(&other).all(|(one, other)| one != other));
     assert!(first[2].contains("] process "), "{}", first[2]);
 }

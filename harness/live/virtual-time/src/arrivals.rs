@@ -124,7 +124,8 @@ impl Scheduler {
         Ok(())
     }
 
-    /// Finds out why no call has arrived within `timeout`. Returns whether a thread has waited for the streams.
+    /// Finds out why no call has arrived within `timeout`. Returns whether a thread has waited for the
+    /// streams.
     fn look(
         &mut self,
         looks: &mut Looks,

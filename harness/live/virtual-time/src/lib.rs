@@ -1,8 +1,8 @@
 //! Runs unmodified programs in virtual time.
 //!
-//! A seccomp filter parks each system call that could wait. One thread runs at a time, and its clocks show the
-//! time of the caller. So a program becomes a step function: [`Scheduler::run`] gets the time, and returns
-//! when every thread waits, with the next deadline.
+//! A seccomp filter parks each system call that could wait. One thread runs at a time, and its clocks show
+//! the time of the caller. So a program becomes a step function: [`Scheduler::run`] gets the time, and
+//! returns when every thread waits, with the next deadline.
 //!
 //! | file | what it does |
 //! |---|---|

@@ -66,8 +66,8 @@ pub(crate) enum Answer {
     Fail(Errno),
     /// The kernel executes the call, which will not wait.
     Execute,
-    /// Like `Execute`, but the call takes no time, and no other thread gets a turn. So a run does not depend on
-    /// how a program is loaded, or on whether its caches exist.
+    /// Like `Execute`, but the call takes no time, and no other thread gets a turn. So a run does not depend
+    /// on how a program is loaded, or on whether its caches exist.
     Pass,
     /// The kernel executes a call that starts a thread or a process, with these flags of `clone`.
     Clone(u64),

@@ -102,7 +102,8 @@ impl SeedRun {
             }
         };
         let mut difference = None;
-        // A run of a program takes seconds. If it has a violation, the run that stores its files is the second.
+        // A run of a program takes seconds. If it has a violation, the run that stores its files is the
+        // second.
         let is_repeated = if is_failure(&run.verdict) { !plan.system.kind.is_program() } else { is_first };
         if is_repeated {
             let rerun = if is_failure(&run.verdict) {

@@ -10,7 +10,7 @@ use rashomon_core::{
 };
 
 use super::{Code, Scheduled, SimWorld};
-use crate::machine::{Envelope, ProcessState};
+use crate::machine::{Envelope, Machine, ProcessState};
 use crate::{Config, NodeClocks, Program, ProgramEffect};
 
 /// A process that wants to run again within this time is still busy.
@@ -41,7 +41,7 @@ impl SimWorld {
                 return Err(WorldError::Node { node: *node, reason });
             }
             seen = world.events.len();
-            if world.machines.iter().all(|machine| machine.has_started()) {
+            if world.machines.iter().all(Machine::has_started) {
                 return Ok(world);
             }
             world.advance(Time::MAX);
@@ -68,8 +68,8 @@ impl SimWorld {
         self.queue.push(begins + self.config.start_timeout, Scheduled::StartTimeout(node, incarnation));
     }
 
-    /// Ends a process that is not ready in time. A node may need others for its start, so the time begins again
-    /// when a fault is healed.
+    /// Ends a process that is not ready in time. A node may need others for its start, so the time begins
+    /// again when a fault is healed.
     pub(super) fn start_timed_out(&mut self, node: NodeId, incarnation: u32) {
         let machine = self.machine(node);
         if machine.incarnation != incarnation || !machine.runs_program() || machine.has_started() {

@@ -297,7 +297,9 @@ impl Explore<'_> {
             self.member().search_in_virtual_time(&self.driver, self.cores, self.campaign().stop, &log);
         let mut results = Results::default();
         results.highlights.notes = notes;
-        runs.into_iter().for_each(|run| self.collect(run, &mut results));
+        for run in runs {
+            self.collect(run, &mut results);
+        }
         (continue_in_real_time(sweep, || self.search_in_real_time(is_adaptive, &mut results)), results)
     }
 

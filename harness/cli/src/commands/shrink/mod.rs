@@ -41,7 +41,8 @@ pub(crate) struct ShrinkArguments {
     /// The time for shrinking, and for measuring how often the result fails. Runs in progress may end later.
     #[arg(long, value_name = "TIME", default_value = "10m", value_parser = rashomon_plan::parse_time)]
     pub(crate) budget: Duration,
-    /// How many runs execute at once. They compete for the cores [default: 1, or one per core in virtual time].
+    /// How many runs execute at once. They compete for the cores [default: 1, or one per core in virtual
+    /// time].
     #[arg(long, short = 'j', value_name = "J", value_parser = clap::value_parser!(u16).range(1..))]
     pub(crate) jobs: Option<u16>,
     /// Reject a set of faults after this many runs without the failure. A rare failure needs more.

@@ -2,8 +2,8 @@
 //!
 //! The vDSO is a small library that the kernel maps into every process, and that reads the time without a
 //! system call. The C library, Go and Java all use it. Its pages are copied on write, so a patch affects no
-//! other process. [`Vdso::set`] copies the functions of `skewed_clock.s` into unused space after the library's
-//! code, and patches each wall clock function to jump there.
+//! other process. [`Vdso::set`] copies the functions of `skewed_clock.s` into unused space after the
+//! library's code, and patches each wall clock function to jump there.
 //!
 //! A forked process inherits the patch. After `exec`, a process has a new, unpatched vDSO.
 //!

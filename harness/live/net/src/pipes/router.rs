@@ -37,7 +37,8 @@ pub struct Router {
     settings: Settings,
     nodes: Vec<NodeId>,
     seed: Seed,
-    /// What the world has yet to learn: that a node is ready, has written invalid output, or is beyond a limit.
+    /// What the world has yet to learn: that a node is ready, has written invalid output, or is beyond a
+    /// limit.
     notices: Vec<Notice>,
     /// The nodes that have got `init` or `topology` since they were last asked for.
     prompted: SmallSet<NodeId>,
@@ -95,8 +96,8 @@ impl Router {
         self.calls.abandon(node);
     }
 
-    /// Begins a request of a client process, which has its `msg_id`. Returns the line to [send](Router::send),
-    /// unless the node is not ready.
+    /// Begins a request of a client process, which has its `msg_id`. Returns the line to
+    /// [send](Router::send), unless the node is not ready.
     pub fn call(&mut self, process: u64, node: NodeId, request: Body) -> (Option<Vec<u8>>, PendingReply) {
         let (call, reply) = Call::new(process, node, request);
         (self.begin_call(call), reply)

@@ -55,7 +55,7 @@ fn simulate(group: &str, seed: u64) -> Result<String, Obstacle> {
     rustix::io::ioctl_fionbio(&pipe, true)?;
     let streams = [File::open("/dev/null")?.into(), writer.try_clone()?.into(), writer.into()];
     let mut program =
-        host.spawn(Command::new(&*PROGRAM).arg(group).current_dir(FOLDER), streams, Seed(seed))?;
+        host.spawn(Command::new(&*PROGRAM).arg(group).current_dir(FOLDER), &streams, Seed(seed))?;
     let mut output = Output { pipe, text: Vec::new() };
     let mut now = Duration::from_hours(1);
     let clocks = |monotonic| Clocks { monotonic, wall: monotonic + Duration::from_hours(500_000) };

@@ -23,8 +23,8 @@ pub(crate) struct Futex {
 enum Key {
     /// A process and an address.
     Private(u32, u64),
-    /// The offset in a page, which is the same in each process that maps it. Other futexes can have it too, so
-    /// a wake ends every wait with this key. Callers must expect a wake without a cause.
+    /// The offset in a page, which is the same in each process that maps it. Other futexes can have it too,
+    /// so a wake ends every wait with this key. Callers must expect a wake without a cause.
     Shared(u64),
 }
 

@@ -16,8 +16,8 @@ const fn bit(signal: i32) -> u64 {
     1 << (signal - 1)
 }
 
-/// The signals without a handler that do not end a process at once. Some stop it or are ignored, and the others
-/// need a thread to write a core dump.
+/// The signals without a handler that do not end a process at once. Some stop it or are ignored, and the
+/// others need a thread to write a core dump.
 const NOT_FATAL: u64 = bit(libc::SIGCHLD)
     | bit(libc::SIGCONT)
     | bit(libc::SIGURG)
@@ -70,8 +70,8 @@ impl Scheduler {
     pub(crate) fn notice_signals(&mut self) -> Result<(), Obstacle> {
         let is_ending = |thread: &&Thread| inspect::status(thread.id).is_none_or(|status| is_ending(&status));
         while let Some(id) = self.threads.iter().find(is_ending).map(|thread| thread.process) {
-            // The kernel leaves the end to a thread if all of them have another signal pending. The call fails
-            // if the process is gone, and does not change the status of one that is ending.
+            // The kernel leaves the end to a thread if all of them have another signal pending. The call
+            // fails if the process is gone, and does not change the status of one that is ending.
             let _ = self.process(id).map(|process| pidfd_send_signal(&process.pidfd, Signal::KILL));
             self.await_end(id)?;
         }

@@ -67,7 +67,7 @@ impl Host {
     }
 
     /// Starts a program with these standard streams. It does nothing until it is [run](Scheduler::run).
-    pub fn spawn(&self, command: &Command, streams: [OwnedFd; 3], seed: Seed) -> io::Result<Scheduler> {
+    pub fn spawn(&self, command: &Command, streams: &[OwnedFd; 3], seed: Seed) -> io::Result<Scheduler> {
         let launch = Launch {
             program: command.get_program().to_owned(),
             arguments: command.get_args().map(Into::into).collect(),
@@ -132,7 +132,7 @@ fn try_out() -> Result<(), Obstacle> {
     let null = || File::options().read(true).write(true).open("/dev/null").map(OwnedFd::from);
     let mut command = Command::new("sleep");
     let mut program =
-        host.spawn(command.arg(HOUR.as_secs().to_string()), [null()?, null()?, null()?], Seed(0))?;
+        host.spawn(command.arg(HOUR.as_secs().to_string()), &[null()?, null()?, null()?], Seed(0))?;
     let mut now = Duration::ZERO;
     while let Progress::WaitsUntil(next) =
         program.run(Clocks { monotonic: now, wall: now }, &mut NoStreams)?

@@ -1,8 +1,8 @@
 //! Keeps only the last seconds before the failure of a program.
 //!
-//! A list of operations does not repeat the run of a program: it lacks the requests that are in no history, and
-//! each request changes the program's random choices. So this pass tries several seeds. It comes first, because
-//! each attempt costs real time for every virtual second.
+//! A list of operations does not repeat the run of a program: it lacks the requests that are in no history,
+//! and each request changes the program's random choices. So this pass tries several seeds. It comes first,
+//! because each attempt costs real time for every virtual second.
 
 use std::time::Duration;
 
@@ -16,7 +16,8 @@ const WINDOWS: [(u64, u64); 5] = [(2, 6), (4, 12), (8, 12), (16, 6), (32, 3)];
 /// How long a run goes on after the failure.
 const MARGIN: Duration = Duration::from_millis(500);
 
-/// The first window that fails. The failure was `found` at this time, and the system `serves` from that one on.
+/// The first window that fails. The failure was `found` at this time, and the system `serves` from that one
+/// on.
 pub(in crate::shrink::sim) fn shortest(
     search: &Shrinker<'_>,
     whole: &Schedule,
