@@ -4,10 +4,10 @@ use std::time::Duration;
 
 use rand::RngExt;
 use rashomon_core::{Direction, Fault, FaultKind, NodeId, Reconfiguration, Rng, Shape, Skew, Target};
-use rashomon_plan::{LEAST_LATE, MaxDown, Random};
 
 use super::bag::Bag;
 use super::up_to;
+use crate::config::{LEAST_LATE, MaxDown, Random};
 
 /// The longest delay of a duplicated or reordered message, unless the fault uses the plan's `late` delay.
 const SHORT_HOLD: Duration = Duration::from_millis(30);

@@ -15,6 +15,8 @@
 //!   a custom fault from the system file.
 //! - A *probe* is a trace event that a node emits, for example when it becomes the leader.
 
+pub mod config;
+
 mod checklist;
 mod bag;
 mod choices;
@@ -35,17 +37,17 @@ mod states;
 mod step;
 mod strategy;
 mod trials;
-mod selection;
+mod triggers;
 
 use std::time::Duration;
 
 use random::RandomFaults;
 pub use random::{REACTION, up_to};
 use rashomon_core::{ActiveClock, Breakpoint, Cluster, Disruption, Fault, FaultId, Rng, Roles, Time};
-use rashomon_plan::{MaxDown, Nemesis, Pacing, PlannedTime, TIME_TOLERANCE};
 
 use adaptive::AdaptiveNemesis;
 pub use adaptive::{NewTrial, Timeouts};
+use config::{MaxDown, Nemesis, Pacing, PlannedTime, TIME_TOLERANCE};
 pub use crashes::CrashSearch;
 pub use crashes::{Attempt, Moment, planned};
 pub use executor::Reached;
@@ -54,9 +56,9 @@ pub use minority::leaves_majority;
 pub use outage::hit;
 use recorded::RecordedFaults;
 use script::ScriptedFaults;
-pub use selection::{can_select, select_trials};
 use strategy::Strategy;
 pub use strategy::{Demand, Observation, Seen, TrialReport, TrialState};
+pub use trials::selectable_trials;
 
 /// The longest time by which a run is extended while a scripted or recorded fault waits for its point.
 const POINT_WAIT: Duration = Duration::from_secs(10);

@@ -3,16 +3,16 @@
 use std::time::Duration;
 
 use rand::RngExt;
-use rand::seq::{IndexedRandom, IteratorRandom};
 use rashomon_core::{
     AnyProbe, Cluster, Disruption, Downtime, Fault, FaultId, FaultKind, NodeId, Rng, Skew, SmallMap,
     SyncBegins, Target, Time,
 };
-use rashomon_plan::{LEAST_LATE, Random, SLOW_BEFORE_POWER_OFF, Timed, Timetable};
 
 use super::bag::Bag;
 use super::choices::Choices;
+use super::triggers::{Trigger, Triggers, kinds_of};
 use super::{FaultCommand, Observation, Strategy};
+use crate::config::{LEAST_LATE, Random, SLOW_BEFORE_POWER_OFF, Timed, Timetable};
 
 /// The maximum number of active faults, unless the plan says otherwise. With many more, no operation would
 /// succeed.
@@ -52,15 +52,8 @@ pub(super) struct RandomFaults {
     max_active: usize,
     triggered: bool,
     no_slow_disk: bool,
-    /// One sample of each probe name emitted so far, with its count.
-    probes: Vec<(AnyProbe, u32)>,
-    /// How often each kind of record was synced so far.
-    records: SmallMap<SyncKind, u32>,
+    triggers: Triggers,
 }
-
-/// Identifies a kind of sync: the bit of the record type in `SyncBegins::records`, and whether the node had
-/// already sent a message in the step that wrote the record.
-type SyncKind = (u64, bool);
 
 /// A fault that begins later.
 #[derive(Debug)]
@@ -74,15 +67,6 @@ struct Planned {
     trigger: Option<Trigger>,
     /// The node that fired the trigger.
     source: Option<NodeId>,
-}
-
-/// An event that starts a fault.
-#[derive(Clone, Debug)]
-enum Trigger {
-    /// A node emits a probe of the same kind as this one.
-    Probe(AnyProbe),
-    /// One of the nodes that lose power syncs a record of this kind.
-    Sync(SyncKind),
 }
 
 impl RandomFaults {
@@ -118,8 +102,7 @@ impl RandomFaults {
             max_active: timed.at_once.unwrap_or(MAX_ACTIVE).into(),
             triggered: timed.triggered,
             no_slow_disk: plan.no_slow_disk,
-            probes: Vec::new(),
-            records: SmallMap::new(),
+            triggers: Triggers::default(),
             choices: Choices::new(plan),
         }
     }
@@ -153,20 +136,12 @@ impl RandomFaults {
         let reaction =
             |rng: &mut Rng| if rng.random_bool(0.5) { Duration::ZERO } else { up_to(REACTION, rng) };
         for planned in self.planned.values_mut() {
-            let is_like =
-                |trigger: &mut Trigger| matches!(trigger, Trigger::Probe(trigger) if trigger.is_like(probe));
-            if planned.trigger.take_if(is_like).is_some() {
+            if planned.trigger.take_if(|trigger| trigger.is_probe(probe)).is_some() {
                 planned.at = now + reaction(rng);
                 planned.source = Some(node);
             }
         }
-        let position = self.probes.iter().position(|(known, _)| known.is_like(probe)).unwrap_or_else(|| {
-            self.probes.push((probe.clone(), 0));
-            self.probes.len() - 1
-        });
-        let count = &mut self.probes[position].1;
-        *count = count.saturating_add(1);
-        if is_hit(*count, 2, rng)
+        if is_hit(self.triggers.count_probe(probe), 2, rng)
             && self.has_room()
             && let Some(kind) = self.kinds.draw(rng)
         {
@@ -190,22 +165,18 @@ impl RandomFaults {
     /// Handles the beginning of a sync. A power failure that waits for this sync starts before the sync
     /// completes.
     fn observe_sync(&mut self, now: Time, node: NodeId, sync: SyncBegins, rng: &mut Rng) {
-        let SyncBegins { records, has_sent, takes } = sync;
-        let bits = || (0..=records.checked_ilog2().unwrap_or(0)).map(|kind| 1 << kind);
-        let kinds = || bits().filter(|bit| records & bit != 0).map(|bit| (bit, has_sent));
+        let SyncBegins { has_sent, takes, .. } = sync;
         for planned in self.planned.values_mut() {
             let targets = planned.power_off.as_ref().map_or(&[][..], |(disruption, _)| disruption.nodes());
-            let is_in = |trigger: &mut Trigger| matches!(trigger, Trigger::Sync(kind) if kinds().any(|other| other == *kind));
-            if targets.contains(&node) && planned.trigger.take_if(is_in).is_some() {
+            if targets.contains(&node) && planned.trigger.take_if(|trigger| trigger.is_sync(sync)).is_some() {
                 planned.at = now + up_to(takes, rng);
                 planned.source = Some(node);
             }
         }
-        for kind in kinds() {
-            let count = self.records.entry(kind).or_default();
-            *count = count.saturating_add(1);
+        for kind in kinds_of(sync) {
+            let count = self.triggers.count_sync(kind);
             // If the node has sent a message, other nodes may have seen the state that it is about to lose.
-            if is_hit(*count, if has_sent { 1 } else { 2 }, rng) && self.has_room() {
+            if is_hit(count, if has_sent { 1 } else { 2 }, rng) && self.has_room() {
                 self.strike(FaultKind::PowerOff, node, now + up_to(takes, rng), rng);
             }
         }
@@ -298,17 +269,14 @@ impl RandomFaults {
     }
 
     /// Randomly chooses the trigger for a fault of this kind, if any. Half of the power failures wait for a
-    /// sync. Every type of record is equally likely to be chosen, however rarely it is written.
+    /// sync.
     fn trigger(&self, kind: FaultKind, rng: &mut Rng) -> Option<Trigger> {
-        if kind == FaultKind::PowerOff && !self.records.is_empty() && rng.random_bool(0.5) {
-            return self.records.keys().choose(rng).copied().map(Trigger::Sync);
+        if kind == FaultKind::PowerOff
+            && let Some(sync) = self.triggers.sometimes_sync(rng)
+        {
+            return Some(sync);
         }
-        let is_triggered = self.triggered && rng.random_bool(0.5);
-        if is_triggered {
-            self.probes.choose(rng).map(|(probe, _)| Trigger::Probe(probe.clone()))
-        } else {
-            None
-        }
+        if self.triggered && rng.random_bool(0.5) { self.triggers.any_probe(rng) } else { None }
     }
 }
 

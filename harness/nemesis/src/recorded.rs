@@ -11,11 +11,11 @@ use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
 
 use rashomon_core::{Breakpoint, Cluster, Disruption, FaultId, NodeId, Rng, SmallMap, SmallSet, Time};
-use rashomon_plan::{PlannedTime, RecordedFault, is_first_start};
 
 use super::names::Names;
 use super::strategy::PlannedStep;
 use super::{FaultCommand, LEADER_POLL, Observation, POINT_WAIT, Seen, Strategy, hit};
+use crate::config::{PlannedTime, RecordedFault, is_first_start};
 
 /// The longest time for which faults wait in a row until the system has a leader.
 const LEADER_WAIT: Duration = Duration::from_secs(3);

@@ -7,6 +7,7 @@ use rashomon_core::{Fault, FaultKind, MessageName, Point, Rng, Time};
 
 use super::crashes::Moment;
 use super::episodes::Cut;
+use super::triggers::Trigger;
 
 /// A part of a trial. When a trial ends, all its faults are healed.
 #[derive(Clone, Debug)]
@@ -31,6 +32,8 @@ pub(super) enum Step {
     Units(u32),
     /// Waits for a node's turn with a message of one of these points.
     Turn(Vec<Point>),
+    /// Waits as long as `Turn` for a probe or a sync, whose node then counts as that of the turn.
+    Await(Trigger),
     /// Waits until each side of a partition has acknowledged enough writes, if it acknowledges any.
     Meet,
     /// Lets the clients delete all keys, and waits for that. They write nothing until `Refill`.

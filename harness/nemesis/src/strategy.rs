@@ -7,8 +7,8 @@ use std::time::Duration;
 use rashomon_core::{
     AnyProbe, Breakpoint, Cluster, FaultId, FaultKind, NodeId, Point, Rng, SmallSet, SyncBegins, Time,
 };
-use rashomon_plan::{Learned, PlannedTime, ProbeMatch};
 
+use crate::config::{Learned, PlannedTime, ProbeMatch};
 use crate::{CrashSearch, FaultCommand, NewTrial, Reached, Write};
 
 /// Something that has happened in a run. A nemesis ignores what it does not need.

@@ -6,11 +6,11 @@ use std::time::Duration;
 
 use rand::seq::SliceRandom;
 use rashomon_core::{FaultKind, Rng, Roles, Seed};
-use rashomon_plan::{MaxDown, Random, round_name};
 
 use super::episodes::Episode;
 use super::patterns::{LONG_OUTAGE, QUIET_TIME};
 use super::states::RareState;
+use crate::config::{MaxDown, Random, round_name};
 
 /// The most common kinds of fault, whose trials come first.
 pub(super) const BASIC: &[FaultKind] = OF_EACH_SERVICE.split_at(4).0;
@@ -151,7 +151,7 @@ impl fmt::Display for Trial {
 }
 
 /// The trials that are known before a run, by their names.
-pub(crate) fn selectable_trials(plan: &Random, roles: &Roles) -> BTreeMap<String, FaultKind> {
+pub fn selectable_trials(plan: &Random, roles: &Roles) -> BTreeMap<String, FaultKind> {
     // The seed decides only their order.
     let ordinary = ordinary(plan, roles, &mut Seed(0).rng());
     let all = ordinary.into_iter().chain(plan.round_kinds().into_iter().map(Trial::Round));

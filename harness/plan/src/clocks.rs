@@ -4,15 +4,8 @@
 //! What the user schedules therefore runs on the wall clock too. Lengths that Rashomon chooses *stretch*:
 //! they count active time, so that a busy machine tests as much as a calm one.
 
-use std::time::Duration;
-
-use serde::{Deserialize, Serialize};
-
 use crate::layers::{Layers, Sourced};
 use crate::{Environment, Nemesis, Plan};
-
-/// A scheduled time counts as kept if the real one differs by at most this.
-pub const TIME_TOLERANCE: Duration = Duration::from_millis(100);
 
 /// What decides the clock of each time in a plan.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -43,18 +36,6 @@ impl Clocks {
                 || has_own_interval && layers.kinds().value.is_none(),
         }
     }
-}
-
-/// A time that a script or a recording gives one of its faults. Moments count from the start of the clients.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "kebab-case")]
-pub enum PlannedTime {
-    /// When the fault should begin.
-    Start(#[serde(with = "humantime_serde")] Duration),
-    /// How long the fault should last.
-    Length(#[serde(with = "humantime_serde")] Duration),
-    /// When the fault should be healed.
-    End(#[serde(with = "humantime_serde")] Duration),
 }
 
 impl Plan {

@@ -5,11 +5,8 @@ use std::str::FromStr;
 use rashomon_core::{FaultKind, Seed};
 
 use crate::support::Cluster;
-use crate::{System, Timetable, registry};
+use crate::{DEFAULT_KINDS, System, Timetable, registry};
 
-/// The default faults. A short run uses only the first of them.
-pub const DEFAULT_KINDS: [FaultKind; 4] =
-    [FaultKind::Partition, FaultKind::Kill, FaultKind::Pause, FaultKind::PowerOff];
 /// The default faults that only programs have.
 pub(crate) const PROGRAM_KINDS: [FaultKind; 3] = [FaultKind::Stop, FaultKind::Reset, FaultKind::Stall];
 

@@ -21,7 +21,6 @@ mod support;
 mod check;
 
 mod availability;
-mod avoidance;
 mod clocks;
 mod conventions;
 mod derives;
@@ -30,26 +29,22 @@ mod experiment;
 mod input;
 mod kinds;
 mod known;
-mod learned;
 pub mod maelstrom;
 mod measure;
 mod mixes;
-mod nemesis;
 mod points;
 mod programs;
-mod random;
 pub mod replay;
 pub mod scenarios;
 pub mod schedule;
 pub mod secrets;
+mod selection;
 mod shell;
-mod timetable;
 
 pub use availability::Availability;
-pub use avoidance::Avoidance;
 pub use capabilities::Environment;
-pub use check::{LEAST_LATE, exists};
-pub use clocks::{Clocks, PlannedTime, TIME_TOLERANCE};
+pub use check::exists;
+pub use clocks::Clocks;
 pub use conventions::Conventions;
 pub use external::{CustomWorkloadInfo, ExternalProgram, ProgramInfo, ValueCodec};
 #[cfg(feature = "cli")]
@@ -58,21 +53,18 @@ pub use file::{
     PlanError, PlanFile, Simulation, parse, parse_time, plain, read, read_with_names, resolve_names,
 };
 pub use input::Input;
-pub use kinds::{DEFAULT_KINDS, KindList, KindListError, parse_kinds};
+pub use kinds::{KindList, KindListError, parse_kinds};
 pub use known::{KnownEntry, stored_pattern};
 pub use layers::{LAYERS, LayerKind};
-pub use learned::{Learned, Reaction};
 pub use machine::Machine;
 pub use measure::Measure;
 pub use mixes::{Mixes, RecordedMix};
-pub use nemesis::{Nemesis, ProbeMatch, RecordedFault, Script, ScriptStep};
 pub use plan::{Plan, Values, Variation};
-pub use points::{LONG_ROUND, is_first_start, is_removal, round_name};
-pub use random::{AdaptiveOptions, MaxDown, Pacing, Random, Timed};
+pub use rashomon_nemesis::config::*;
 pub use request::{Demands, Mode, Request};
 pub use schedule::Schedule;
+pub use selection::{can_select, select_trials};
 pub use system::{System, SystemKind};
-pub use timetable::{SLOW_BEFORE_POWER_OFF, Timetable};
 
 #[cfg(test)]
 mod tests;

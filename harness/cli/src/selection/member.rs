@@ -3,8 +3,7 @@
 
 use std::path::Path;
 
-use rashomon_nemesis::select_trials;
-use rashomon_plan::{Environment, Mode, Plan, PlanError, Request, Schedule};
+use rashomon_plan::{Environment, Mode, Plan, PlanError, Request, Schedule, select_trials};
 use rashomon_results::{CommandLine, Shard, counted};
 use rashomon_search::sweep::{Seeds, Turn, workload_order};
 

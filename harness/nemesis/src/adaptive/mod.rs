@@ -4,7 +4,7 @@
 //! a failure.
 //!
 //! This nemesis does not depend on a particular program. It sees only acknowledged writes, ready nodes,
-//! points and the leader. It therefore also runs in a simulation, which is how it is tested.
+//! points, probes, syncs and the leader. It therefore also runs in a simulation, which is how it is tested.
 //!
 //! A trial is a list of steps, which the [`Executor`] runs. It comes from the [`Checklist`] of named trials,
 //! or from the [`Episodes`] if the checklist has an opening for one.
@@ -12,12 +12,12 @@
 use std::time::Duration;
 
 use rashomon_core::{Breakpoint, Cluster, FaultId, Rng, Roles, Time};
-use rashomon_plan::{AdaptiveOptions, Learned, Random};
 
 use super::checklist::{Checklist, Prepared};
 use super::episodes::Episodes;
 use super::executor::Executor;
 use super::trials::Trial;
+use crate::config::{AdaptiveOptions, Learned, Random};
 use crate::{CrashSearch, Demand, FaultCommand, Observation, Reached, Strategy, TrialReport, TrialState};
 
 /// The initial timeouts of the adaptive nemesis.
@@ -107,6 +107,8 @@ impl Strategy for AdaptiveNemesis {
         let AdaptiveNemesis { checklist, executor, .. } = self;
         match observation {
             Observation::Point(node, point) => executor.observe_point(now, node, point, rng),
+            Observation::Probe(node, probe) => executor.observe_probe(now, node, probe),
+            Observation::Sync(node, sync) => executor.observe_sync(now, node, sync),
             Observation::Ready(nodes) => executor.ready = nodes.len(),
             Observation::Sent(write) => executor.failover.sent(write),
             Observation::Acknowledged(node, write) => executor.observe_ack(now, write, node),
@@ -131,10 +133,7 @@ impl Strategy for AdaptiveNemesis {
             }
             Observation::TimeLeft(time, is_last_run) => checklist.set_deadline(now + time, is_last_run),
             Observation::TrialsCancelled => self.is_done = true,
-            Observation::Probe(..)
-            | Observation::Sync(..)
-            | Observation::Backoff(..)
-            | Observation::Postponed(_) => {}
+            Observation::Backoff(..) | Observation::Postponed(_) => {}
         }
     }
 
@@ -173,6 +172,10 @@ impl Strategy for AdaptiveNemesis {
 
     fn demand(&self) -> Demand {
         if self.episodes.is_running() { Demand::EvenLoad } else { self.executor.demand() }
+    }
+
+    fn triggers_on_syncs(&self) -> bool {
+        true
     }
 
     fn trial_state(&self) -> Option<TrialState> {

@@ -2,10 +2,10 @@
 
 use rashomon_core::FaultKind::{Blackhole, Clock, Kill, Loss, Pause, PowerOff, Reset, Stall, Stop};
 use rashomon_core::{Disruption, NodeId, Point, Seed, SmallMap};
-use rashomon_plan::{DEFAULT_KINDS, Nemesis};
 
 use super::*;
 use crate::checklist::fixtures::*;
+use crate::config::{DEFAULT_KINDS, Nemesis};
 use crate::{FaultScheduler, Write};
 
 /// The time between two polls of the nemesis. It is late for most of them, as in a real run.

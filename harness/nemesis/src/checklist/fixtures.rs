@@ -4,9 +4,9 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use rashomon_core::{Cluster, Fault, FaultKind, NodeId, Point, Rng, Role, RoleInfo, Roles, Seed, Time};
-use rashomon_plan::{AdaptiveOptions, MaxDown, Pacing, Random};
 use serde_json::{from_value, json};
 
+use crate::config::{AdaptiveOptions, MaxDown, Pacing, Random};
 use crate::crashes::CrashSearch;
 use crate::step::Step;
 use crate::trials::Trial;
@@ -178,6 +178,7 @@ fn in_words(steps: &[Step], name: impl Fn(&Fault) -> String) -> String {
         Step::Cut(cut) => format!("cut by {}", cut.kind()),
         Step::Units(_) => "wait".into(),
         Step::Turn(_) => "turn".into(),
+        Step::Await(_) => "trigger".into(),
         Step::Meet => "meet".into(),
         Step::Empty => "empty".into(),
         Step::Refill => "refill".into(),

@@ -19,7 +19,6 @@ use std::time::Duration;
 use rand::RngExt;
 use rand::seq::SliceRandom;
 use rashomon_core::{Cluster, FaultKind, Rng, Roles, Serves, Time};
-use rashomon_plan::{AdaptiveOptions, DEFAULT_KINDS, LONG_ROUND, MaxDown, Random, round_name};
 
 pub(super) use self::opening::Opening;
 use super::crashes::CrashSearch;
@@ -27,6 +26,7 @@ use super::patterns::{LONG_OUTAGE, Patterns};
 use super::rounds::{self, Round, SHORT_ROUND};
 use super::step::{Deadlines, Step};
 use super::trials::{self, BASIC, Trial};
+use crate::config::{AdaptiveOptions, DEFAULT_KINDS, LONG_ROUND, MaxDown, Random, round_name};
 
 /// The time reserved for each fault kind that has not had its trial, if the run is long enough. The time of a
 /// recovery check is added.

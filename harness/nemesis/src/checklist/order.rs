@@ -13,9 +13,9 @@ use std::time::Duration;
 
 use rand::seq::SliceRandom;
 use rashomon_core::{Cluster, FaultKind, OrderBy, Rng, SmallSet, Time};
-use rashomon_plan::MaxDown;
 
 use super::{Checklist, LAST};
+use crate::config::MaxDown;
 use crate::states::RareState;
 use crate::trials::{self, Trial};
 

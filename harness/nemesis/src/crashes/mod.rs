@@ -13,12 +13,12 @@ use rand::seq::IndexedRandom;
 use rashomon_core::{
     Breakpoint, Cluster, Fault, FaultKind, NodeId, NodePhase, Point, Rng, Share, Target, Time,
 };
-use rashomon_plan::{Avoidance, MaxDown, Random, is_first_start, is_removal};
 use rashomon_results::{PointCoverage, Tries};
 
 use super::states::{Origin, RarePoints, RareState};
 use super::step::{Step, pause};
 use super::trials::Trial;
+use crate::config::{Avoidance, MaxDown, Random, is_first_start, is_removal};
 
 /// The usual timeout of a wait for a point. The search also begins by observing the system for up to this
 /// long without a crash, to discover rare points.
@@ -222,11 +222,10 @@ impl CrashSearch {
                 _ => is_candidate(moment, point, *tries) && !self.rare.contains(point),
             })
         };
-        let lowest = |moment| candidates(moment).map(|(_, tries)| score(tries)).min();
-        let level = lowest(moment)?;
+        let (level, mut due) = least_tried(kind, candidates(moment))?;
         let mut nodes = cluster.roles.fault_targets();
         if moment == Moment::Restart {
-            let is_ahead = lowest(Moment::Serving).is_some_and(|serving| serving < level);
+            let is_ahead = candidates(Moment::Serving).any(|(_, tries)| score(tries) < level);
             nodes.retain(|node| !cluster.running.contains(node));
             if nodes.is_empty() || is_ahead && !rng.random_ratio(1, 4) {
                 return None;
@@ -237,8 +236,6 @@ impl CrashSearch {
             // Otherwise the fastest node, usually the leader, would reach every point first.
             nodes = skip_one(nodes, cluster.leader);
         }
-        let due = candidates(moment).filter(|(_, tries)| score(*tries) == level);
-        let mut due: Vec<Point> = due.map(|(point, _)| point.clone()).collect();
         if matches!(moment, Moment::During(_)) && due.iter().any(|point| self.rare.has_new_operation(point)) {
             due.retain(|point| self.rare.has_new_operation(point));
         }
@@ -276,6 +273,17 @@ impl CrashSearch {
             self.misses.record(point, Tries::MISS);
         }
     }
+}
+
+/// The lowest [score](Tries::score) for a kind of fault among some points, and the points that have it.
+pub(super) fn least_tried<'a>(
+    kind: FaultKind,
+    points: impl Iterator<Item = (&'a Point, Tries)>,
+) -> Option<(u64, Vec<Point>)> {
+    let scores: Vec<(&Point, u64)> = points.map(|(point, tries)| (point, tries.score(kind))).collect();
+    let level = scores.iter().map(|(_, score)| *score).min()?;
+    let least = scores.into_iter().filter(|(_, score)| *score == level);
+    Some((level, least.map(|(point, _)| point.clone()).collect()))
 }
 
 /// Selects some of the points that were tried equally often. If all had breakpoints, a short search would try

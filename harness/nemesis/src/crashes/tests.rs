@@ -1,9 +1,9 @@
 use rashomon_core::FaultKind::{Kill, Pause, PowerOff};
 use rashomon_core::{RoleInfo, Roles, Seed};
-use rashomon_plan::AdaptiveOptions;
 
 use super::*;
 use crate::checklist::fixtures::*;
+use crate::config::AdaptiveOptions;
 
 #[test]
 fn only_frequent_classes_are_skipped() {

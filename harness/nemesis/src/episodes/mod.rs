@@ -17,14 +17,15 @@ use std::time::Duration;
 use rand::RngExt;
 use rand::seq::IndexedRandom;
 use rashomon_core::{Fault, FaultKind, Point, Rng, Target, Time};
-use rashomon_plan::{MaxDown, Random};
 
 pub(crate) use self::cut::{Cut, Leak, Victim};
 use self::messages::MessageFaults;
 use crate::bag::Bag;
 use crate::checklist::Opening;
 use crate::choices::Choices;
+use crate::config::{MaxDown, Random};
 use crate::step::Step;
+use crate::triggers::Triggers;
 
 /// The usual length of an episode, in units.
 const UNITS: u32 = 30;
@@ -68,6 +69,7 @@ pub(crate) struct View {
     pub(crate) has_failed_over: bool,
     /// The kinds of message that nodes which faults may hit have sent to other nodes.
     pub(crate) messages: Vec<Point>,
+    pub(crate) triggers: Triggers,
 }
 
 /// Chooses the episodes of a run.
@@ -134,13 +136,16 @@ impl Episodes {
             Episode::Swarm => Vec::new(),
         };
         for _ in 0..MAX_CHANGES {
+            if episode == Episode::Turns && kinds.contains(&FaultKind::PowerOff) {
+                steps.extend(self.power_off_in_sync(view, rng));
+            }
             match episode {
                 Episode::Churn | Episode::Late => {
                     let wait = Step::Units(rng.random_range(churn.interval / 2..=churn.interval * 3 / 2));
                     steps.extend(self.cut(&mut churn, Victim::Leader, [wait], view.unit, rng));
                 }
                 Episode::Turns => {
-                    let waits = await_turn(turns.clone(), view.unit, rng);
+                    let waits = await_turn(&turns, view, rng);
                     steps.extend(self.cut(&mut churn, Victim::Source, waits, view.unit, rng));
                 }
                 Episode::Swarm => steps.extend(messages.swarm(&mut self.choices, rng)),
@@ -176,6 +181,17 @@ impl Episodes {
         });
         let kind = *mild.choose(rng).filter(|_| rng.random_bool(0.5))?;
         Some(Step::Background(self.choices.fault(kind, rng)))
+    }
+
+    /// Now and then, the steps of a short power failure in the middle of a sync.
+    fn power_off_in_sync(&self, view: &View, rng: &mut Rng) -> Vec<Step> {
+        let Some(sync) = view.triggers.sometimes_sync(rng) else { return Vec::new() };
+        let cut = Cut::Fault(Some(Victim::Source), Fault::PowerOff { target: Target::One });
+        let mut steps = vec![Step::Await(sync), Step::Cut(cut), Step::Units(rng.random_range(0..=50))];
+        if self.max_down == MaxDown::Minority {
+            steps.extend([Step::Heal, Step::Serve]);
+        }
+        steps
     }
 
     /// The steps of a cut, and of the `waits` before the next one.
@@ -248,12 +264,14 @@ fn some_of(points: &[Point], rng: &mut Rng) -> Vec<Point> {
     points.sample(rng, points.len().div_ceil(2)).cloned().collect()
 }
 
-/// Waits for a turn, and then lets its node send a few messages, or acknowledge a write.
-fn await_turn(points: Vec<Point>, unit: Duration, rng: &mut Rng) -> [Step; 3] {
+/// Waits for a turn or a probe, and then lets its node send a few messages, or acknowledge a write.
+fn await_turn(points: &[Point], view: &View, rng: &mut Rng) -> [Step; 3] {
     let delay = if rng.random_ratio(1, 3) {
-        Step::Writes { count: 1, limit: unit / 2 }
+        Step::Writes { count: 1, limit: view.unit / 2 }
     } else {
         Step::Units(*[0, 0, 1, 10].choose(rng).expect("the list has values"))
     };
-    [Step::Units(rng.random_range(10..=80)), Step::Turn(points), delay]
+    let probe = view.triggers.any_probe(rng).filter(|_| rng.random_ratio(1, 3));
+    let turn = probe.map_or_else(|| Step::Turn(points.to_vec()), Step::Await);
+    [Step::Units(rng.random_range(10..=80)), turn, delay]
 }

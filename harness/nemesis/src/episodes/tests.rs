@@ -12,7 +12,7 @@ fn opening(kinds: &[FaultKind]) -> Opening {
 
 fn view(has_failed_over: bool) -> View {
     let messages = ["vote", "append"].map(|name| message("app", "request", name)).into();
-    View { unit: secs(1), has_failed_over, messages }
+    View { unit: secs(1), has_failed_over, messages, triggers: Triggers::default() }
 }
 
 /// The names of the first episodes of a search.

@@ -4,12 +4,15 @@ use std::time::Duration;
 
 use rand::RngExt;
 use rand::seq::IndexedRandom;
-use rashomon_core::{Breakpoint, Cluster, MessageRole, NodeId, Point, Rng, Time};
-use rashomon_plan::MaxDown;
+use rashomon_core::{AnyProbe, Breakpoint, Cluster, MessageRole, NodeId, Point, Rng, SyncBegins, Time};
 
 use super::Executor;
 use crate::FaultCommand;
+use crate::config::MaxDown;
 use crate::episodes::{Cut, Victim, View};
+use crate::rounds::is_target;
+use crate::step::Step;
+use crate::triggers::{Trigger, kinds_of};
 
 /// The unit of a system that has never failed over.
 const DEFAULT_UNIT: Duration = Duration::from_millis(300);
@@ -22,12 +25,9 @@ const TURN_UNITS: u32 = 2;
 impl Executor {
     /// What episodes need to know about the system.
     pub(crate) fn view(&self, cluster: &Cluster<'_>) -> View {
-        let is_target = |name: Option<&String>| {
-            cluster.roles.iter().any(|(role, _)| role.faults && Some(&role.name) == name)
-        };
         let is_between_nodes = |point: &&Point| {
             point.message().is_some_and(|point| {
-                is_target(point.from.as_ref())
+                is_target(point.from.as_ref(), cluster.roles)
                     && !point.is_of_recovery()
                     && point.role != MessageRole::AfterReply
             })
@@ -36,6 +36,7 @@ impl Executor {
             unit: self.unit(),
             has_failed_over: !self.failover_times.is_empty() || self.known.quickest_reaction().is_some(),
             messages: self.crashes.messages.keys().filter(is_between_nodes).cloned().collect(),
+            triggers: self.triggers.clone(),
         }
     }
 
@@ -92,6 +93,32 @@ impl Executor {
         self.trial.turn_of = None;
         self.trial.turn = (now < end).then(|| self.trial.turn.take().unwrap_or_else(breakpoint));
         end
+    }
+
+    /// Waits for a probe or a sync.
+    pub(super) fn await_trigger(&mut self) -> Time {
+        self.trial.turn_of = None;
+        self.deadline(self.unit() * TURN_UNITS)
+    }
+
+    pub(crate) fn observe_probe(&mut self, now: Time, node: NodeId, probe: &AnyProbe) {
+        self.triggers.count_probe(probe);
+        self.observe_trigger(now, node, |trigger| trigger.is_probe(probe));
+    }
+
+    pub(crate) fn observe_sync(&mut self, now: Time, node: NodeId, sync: SyncBegins) {
+        for kind in kinds_of(sync) {
+            self.triggers.count_sync(kind);
+        }
+        self.observe_trigger(now, node, |trigger| trigger.is_sync(sync));
+    }
+
+    fn observe_trigger(&mut self, now: Time, node: NodeId, is_met: impl Fn(&Trigger) -> bool) {
+        if matches!(self.trial.steps.front(), Some(Step::Await(trigger)) if is_met(trigger))
+            && !self.unavailable().contains(&node)
+        {
+            self.observe_turn(now, node);
+        }
     }
 
     /// Ends the wait for a turn. The node's messages go on before the next fault, which therefore needs no

@@ -13,7 +13,6 @@ use rashomon_core::{
     Breakpoint, Cluster, Downtime, Fault, FaultId, FaultKind, NodeId, Point, Rng, Shape, SmallMap, SmallSet,
     Target, Time,
 };
-use rashomon_plan::{Learned, MaxDown, Random, Reaction};
 
 use super::crashes::{CrashSearch, Moment};
 use super::failover::{FailoverDetector, Keys, Write};
@@ -22,7 +21,9 @@ use super::patterns::SHORT_ABSENCE;
 use super::rounds::{self, Round};
 use super::step::{Deadlines, Step};
 use super::strategy::{Demand, TrialState};
+use super::triggers::Triggers;
 use super::{FaultCommand, Timeouts};
+use crate::config::{Learned, MaxDown, Random, Reaction};
 
 /// Polling interval while waiting for the system.
 const POLL: Duration = Duration::from_millis(20);
@@ -97,6 +98,7 @@ pub(super) struct Executor {
     next_id: u32,
     pub(super) crashes: CrashSearch,
     pub(super) failover: FailoverDetector,
+    triggers: Triggers,
     /// The observations of this run and of the earlier runs of its search.
     known: Learned,
     /// How long each leader that a fault has hit was without a successor, in ascending order.
@@ -133,6 +135,7 @@ impl Executor {
             next_id: 0,
             crashes: CrashSearch::new(plan),
             failover: FailoverDetector::default(),
+            triggers: Triggers::default(),
             known: plan.learned.clone(),
             failover_times: Vec::new(),
             is_store_empty: false,
@@ -307,6 +310,7 @@ impl Executor {
             Step::Failover => until = self.await_quick_reaction(now, cluster),
             Step::Units(percent) => until = self.deadline(self.unit() * percent / 100),
             Step::Turn(points) => until = self.await_turn(now, points, cluster),
+            Step::Await(_) => until = self.await_trigger(),
             Step::Meet if self.has_met_fault() => {}
             Step::Meet => until = self.deadline(MEETING.1.min(self.timeouts.longest_wait)),
             Step::Empty if self.trial.keeps_store_empty && self.is_store_empty => {}

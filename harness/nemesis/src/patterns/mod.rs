@@ -9,7 +9,6 @@ use std::time::Duration;
 use rand::RngExt;
 use rand::seq::IndexedRandom;
 use rashomon_core::{Cluster, Fault, FaultKind, NodeId, Rng, Shape, Target};
-use rashomon_plan::{MaxDown, Random, SLOW_BEFORE_POWER_OFF};
 
 pub(super) use self::rare::SHORT_ABSENCE;
 use super::bag::Bag;
@@ -17,6 +16,7 @@ use super::choices::Choices;
 use super::crashes::CrashSearch;
 use super::step::{Step, pause};
 use super::trials::Trial;
+use crate::config::{MaxDown, Random, SLOW_BEFORE_POWER_OFF};
 
 /// Minimum length of the outage in a [`Trial::Long`].
 pub(super) const LONG_OUTAGE: Duration = Duration::from_secs(30);

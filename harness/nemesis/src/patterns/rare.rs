@@ -5,9 +5,9 @@ use std::time::Duration;
 use rand::RngExt;
 use rand::seq::IndexedRandom;
 use rashomon_core::{Cluster, Fault, FaultKind, NodeId, Rng, Target};
-use rashomon_plan::MaxDown;
 
 use super::{Patterns, REACT, linger};
+use crate::config::MaxDown;
 use crate::crashes::{CrashSearch, Moment};
 use crate::states::RareState;
 use crate::step::{Step, pause};

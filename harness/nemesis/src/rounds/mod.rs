@@ -11,14 +11,14 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use rand::RngExt;
-use rand::seq::{IndexedRandom, IteratorRandom};
+use rand::seq::IndexedRandom;
 use rashomon_core::{
     Breakpoint, Fault, FaultKind, MessagePoint, MessageRole, NodeId, NodePhase, Point, Rng, Roles, Target,
     Time,
 };
 use rashomon_results::Tries;
 
-use super::crashes::{Attempt, CrashSearch};
+use super::crashes::{Attempt, CrashSearch, least_tried};
 use super::step::{Step, pause};
 
 /// The usual length of a round in a test, or in a search of a system with one role.
@@ -53,7 +53,7 @@ fn is_after_reply(point: &Point) -> bool {
     point.message().is_some_and(|point| point.role == MessageRole::AfterReply)
 }
 
-fn is_target(name: Option<&String>, roles: &Roles) -> bool {
+pub(super) fn is_target(name: Option<&String>, roles: &Roles) -> bool {
     roles.iter().any(|(role, _)| role.faults && Some(&role.name) == name)
 }
 
@@ -152,8 +152,8 @@ impl Round {
     pub(super) fn with_restart(search: &CrashSearch, roles: &Roles, rng: &mut Rng) -> Option<Round> {
         let kind = FaultKind::Reset;
         let points = || restart_points(search, roles);
-        let level = points().map(|(.., tries)| tries.score(kind)).min()?;
-        let (_, role, _) = points().filter(|(.., tries)| tries.score(kind) == level).choose(rng)?;
+        let (level, least) = least_tried(kind, points().map(|(point, _, tries)| (point, tries)))?;
+        let role = least.choose(rng)?.message()?.from.as_ref()?;
         let own = points().filter(|(_, caller, tries)| *caller == role && u64::from(tries.resets) <= level);
         Some(Round {
             turns: own.map(|(point, ..)| (point.clone(), 1)).collect(),
@@ -205,10 +205,8 @@ impl Round {
                 (point, Tries { resets, ..tries })
             })
         };
-        let awaited = || open().filter(|(point, _)| !self.missed.contains(point));
-        let level = awaited().map(|(_, tries)| tries.score(self.kind)).min()?;
-        let expected = awaited().filter(|(_, tries)| tries.score(self.kind) == level);
-        let expected = expected.map(|(point, _)| point.clone()).collect();
+        let (level, expected) =
+            least_tried(self.kind, open().filter(|(point, _)| !self.missed.contains(point)))?;
         // Several messages of one request may match the same point, especially under TLS. A fault reaches the
         // later messages only by skipping the earlier ones.
         let points =

@@ -1,10 +1,10 @@
 use rashomon_core::FaultKind::{Blackhole, Kill, Reset, Stall};
 use rashomon_core::{RoleInfo, Seed};
-use rashomon_plan::Random;
 use serde_json::{from_value, json};
 
 use super::*;
 use crate::checklist::fixtures::*;
+use crate::config::Random;
 
 #[test]
 fn each_round_gets_the_points_that_fit_it() {
@@ -63,7 +63,7 @@ fn the_least_tried_point_comes_first_and_a_missed_one_blocks_no_other() {
     let one_way = point("request", "log");
     let mut search = CrashSearch::new(&Random::default());
     let seen = [common.clone(), rare.clone(), one_way.clone(), point("request", "pay")];
-    search.observe(seen.map(|point| (point, 1)).into(), rashomon_plan::LONG_ROUND, 0);
+    search.observe(seen.map(|point| (point, 1)).into(), crate::config::LONG_ROUND, 0);
     search.hit(&common, Kill);
     let roles = &Roles::assign(&[RoleInfo::PEER], &NodeId::first(2)).unwrap();
     let rng = &mut Seed(1).rng();

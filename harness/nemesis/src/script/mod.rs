@@ -9,11 +9,11 @@ use rashomon_core::{
     AnyProbe, Breakpoint, Cluster, Disruption, Fault, FaultId, MessageName, NodeId, Point, ProbeRecord, Rng,
     Target, Time,
 };
-use rashomon_plan::{PlannedTime, ProbeMatch, Script, ScriptStep, is_first_start};
 
 use super::names::Names;
 use super::strategy::PlannedStep;
 use super::{Attempt, FaultCommand, LEADER_POLL, Observation, POINT_WAIT, Seen, Strategy, planned};
+use crate::config::{PlannedTime, ProbeMatch, Script, ScriptStep, is_first_start};
 use steps::{State, Steps};
 
 #[derive(Debug)]

@@ -5,7 +5,8 @@ use std::collections::BTreeSet;
 use std::ops::Deref;
 
 use rashomon_core::{FaultId, NodeId, Time};
-use rashomon_plan::ScriptStep;
+
+use crate::config::ScriptStep;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum State {

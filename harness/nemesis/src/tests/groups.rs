@@ -1,8 +1,8 @@
 //! Tests with several groups of replicas: a router, and three shards of three nodes.
 
 use rashomon_core::{Link, NodeId, RoleInfo, Seed, Serves, Shape, Target};
-use rashomon_plan::{AdaptiveOptions, DEFAULT_KINDS, Random};
 
+use crate::config::{AdaptiveOptions, DEFAULT_KINDS, Random};
 use crate::*;
 
 const LEADERS: [NodeId; 3] = [NodeId(2), NodeId(6), NodeId(10)];

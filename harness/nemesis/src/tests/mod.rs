@@ -15,10 +15,10 @@ use rashomon_core::{
     AnyProbe, Disruption, FaultKind, NodeId, RoleInfo, Roles, Seed, Shape, Skew, SmallMap, SmallSet,
     SyncBegins, Target,
 };
-use rashomon_plan::{AdaptiveOptions, Random, Script, ScriptStep, Timed};
 use serde::{Deserialize, Serialize};
 
 use super::*;
+use crate::config::{AdaptiveOptions, Random, Script, ScriptStep, Timed};
 
 /// How long the runs are.
 pub(super) const RUN: Duration = Duration::from_secs(15);
@@ -286,7 +286,7 @@ fn a_time_in_a_script_begins_with_the_run() {
 
 #[test]
 fn every_kind_occurs_within_fifteen_seconds() {
-    let kinds = rashomon_plan::DEFAULT_KINDS.to_vec();
+    let kinds = crate::config::DEFAULT_KINDS.to_vec();
     for seed in 0..200 {
         let seen: SmallSet<FaultKind> = commands(&mut random(kinds.clone(), seed), Duration::from_secs(14))
             .into_iter()
@@ -334,7 +334,7 @@ fn every_kind_of_clock_error_occurs_within_its_limits() {
 
 #[test]
 fn the_same_seed_makes_the_same_nemesis() {
-    let kinds = rashomon_plan::DEFAULT_KINDS.to_vec();
+    let kinds = crate::config::DEFAULT_KINDS.to_vec();
     let run = |seed| commands(&mut random(kinds.clone(), seed), Duration::from_mins(1));
     assert_eq!(run(5), run(5));
     assert_ne!(run(5), run(6));
@@ -428,7 +428,7 @@ fn a_step_waits_for_the_next_probe_if_the_source_has_died() {
 fn recorded_faults_target_the_same_nodes_at_the_same_times() {
     let kill =
         |node| (Fault::Kill { target: Target::Leader }, Disruption::Kill { nodes: vec![NodeId(node)] });
-    let recorded = |at, until: Option<u64>, (fault, disruption)| rashomon_plan::RecordedFault {
+    let recorded = |at, until: Option<u64>, (fault, disruption)| crate::config::RecordedFault {
         point: None,
         leader: None,
         id: None,
@@ -460,7 +460,7 @@ pub(super) fn replay(
         let fault: Fault = serde_json::from_str(fault).unwrap();
         let mut roles = cluster().roles.clone();
         roles.allow_any_loss();
-        rashomon_plan::RecordedFault {
+        crate::config::RecordedFault {
             id: None,
             at: Duration::from_secs(*at),
             until: Some(Duration::from_secs(*until)),

@@ -4,8 +4,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::ops::RangeInclusive;
 
 use rashomon_core::{AnyProbe, FaultKind, NodeId, Seed, SyncBegins, Target};
-use rashomon_plan::{Random, Timed};
 
+use crate::config::{Random, Timed};
 use crate::tests::fixtures::{millis, peers, schedule, two_groups};
 use crate::tests::{RUN, Report, cluster, commands, secs};
 use crate::*;

@@ -1,8 +1,8 @@
 //! Tests of how a recording waits for points and leaders, and of what it reports about its faults.
 
 use rashomon_core::{FaultKind, NodeId, Seed};
-use rashomon_plan::RecordedFault;
 
+use crate::config::RecordedFault;
 use crate::tests::fixtures::{fault, ids, point, schedule, seen};
 use crate::tests::{KILL_LEADER, RUN, cluster, replay, secs};
 use crate::*;

@@ -3,8 +3,8 @@
 use std::sync::Arc;
 
 use rashomon_core::{FaultKind, Seed, Stall, StallSource, Stalls};
-use rashomon_plan::{AdaptiveOptions, Random};
 
+use crate::config::{AdaptiveOptions, Random};
 use crate::tests::fixtures::{millis, schedule, seen};
 use crate::tests::recorded::{recorded, recording};
 use crate::tests::{RUN, cluster, random, script, secs};

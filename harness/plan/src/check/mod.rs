@@ -10,10 +10,10 @@ use rashomon_core::{Disruption, Fault, NodeId, Reconfiguration, Roles, Shape, Ta
 use crate::capabilities::{affects_clients, names_clients};
 use crate::file::Mistake;
 use crate::support::{Cluster, Reach};
-use crate::{Environment, Nemesis, Pacing, Random, RecordedFault, System, Timed, points, programs};
+use crate::{
+    Environment, LEAST_LATE, Nemesis, Pacing, Random, RecordedFault, System, Timed, points, programs,
+};
 
-/// Minimum delay at which a message counts as late rather than slow.
-pub const LEAST_LATE: Duration = Duration::from_millis(100);
 const MAX_NODES: u16 = 32;
 const MAX_SIMULATED_NODES: u16 = 128;
 const MAX_CONCURRENCY: usize = 1000;

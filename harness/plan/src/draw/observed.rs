@@ -78,8 +78,8 @@ pub(crate) fn for_search(asked: &Plan) -> PlanFile {
     }
 }
 
-/// The time limit of a program in virtual time. A violation shows only when its run has ended, so most runs are
-/// short. The others have the default, which has room for every trial.
+/// The time limit of a program in virtual time. A violation shows only when its run has ended, so most runs
+/// are short. The others have the default, which has room for every trial.
 fn simulated_length(asked: &Plan) -> Option<Duration> {
     let lengths = [Some(LENGTH), Some(LENGTH * 2), Some(LENGTH * 2), None];
     let drawn = lengths.choose(&mut asked.seed.split("length").rng()).copied().flatten();

@@ -120,3 +120,14 @@ fn a_schedule_takes_no_options_from_the_plan_of_its_bug() {
     assert!(!std::mem::take(&mut plan.values.options).is_empty());
     assert!(parse("schedule", &Schedule::generated(plan).to_text()).unwrap().plan.options.is_empty());
 }
+
+#[test]
+fn what_follows_a_removed_span_moves_forward() {
+    let ms = Duration::from_millis;
+    let schedule = parse("schedule.json", GOOD).unwrap();
+    let shorter = schedule.without(ms(420)..ms(600));
+    assert_eq!(Vec::from_iter(shorter.ops.iter().map(|op| op.at)), [ms(400)]);
+    assert_eq!((shorter.faults()[0].at, shorter.faults()[0].until), (ms(420), Some(ms(520))));
+    assert_eq!(shorter.plan.time_limit, ms(1820));
+    assert_eq!(schedule.without(ms(460)..ms(800)).faults(), []);
+}

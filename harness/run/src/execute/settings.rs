@@ -3,8 +3,7 @@
 use std::path::PathBuf;
 
 use rashomon_core::Shown;
-use rashomon_nemesis::can_select;
-use rashomon_plan::{KnownEntry, Plan};
+use rashomon_plan::{KnownEntry, Plan, can_select};
 use rashomon_results::{CommandLine, Note, RunFolder};
 use rashomon_verdict::check::Limits;
 use rashomon_verdict::{MAX_TRIES, Retry};

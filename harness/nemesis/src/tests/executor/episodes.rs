@@ -1,8 +1,11 @@
 //! Cuts, turns, and the waits for the requests of clients.
 
+use rashomon_core::{AnyProbe, ProbeRecord, SyncBegins};
+
 use super::*;
 use crate::Demand;
 use crate::episodes::{Cut, Victim};
+use crate::triggers::Trigger;
 
 fn cut(victim: Victim, text: &str) -> Step {
     Step::Cut(Cut::Fault(Some(victim), fault(text)))
@@ -53,6 +56,25 @@ fn a_cut_follows_a_turn_after_its_message_has_gone_on_or_else_hits_the_leader() 
         schedule[0].clone()
     };
     assert_eq!([100, 9999].map(first_fault), ["100 ms: pause n2", "600 ms: pause n1"]);
+}
+
+#[test]
+fn a_cut_hits_the_node_that_begins_the_awaited_sync_or_emits_the_awaited_probe() {
+    let sync = |records| SyncBegins { records, has_sent: false, takes: Duration::from_millis(1) };
+    let event = |name| AnyProbe::event(ProbeRecord::new(name));
+    let first_fault = |trigger| {
+        let steps = [Step::Await(trigger), cut(Victim::Source, "pause one"), Step::HealAll];
+        let schedule = Bench::new(3).run_with(&steps, |bench, at| match at {
+            100 => bench.executor.observe_sync(bench.now, NodeId(1), sync(0b001)),
+            200 => bench.executor.observe_probe(bench.now, NodeId(1), &event("vote")),
+            300 => bench.executor.observe_sync(bench.now, NodeId(2), sync(0b110)),
+            400 => bench.executor.observe_probe(bench.now, NodeId(3), &event("snapshot")),
+            _ => {}
+        });
+        schedule[0].clone()
+    };
+    let triggers = [Trigger::Sync((0b100, false)), Trigger::Probe(event("snapshot"))];
+    assert_eq!(triggers.map(first_fault), ["300 ms: pause n2", "400 ms: pause n3"]);
 }
 
 #[test]

@@ -8,8 +8,8 @@ mod steps;
 use std::time::Duration;
 
 use rashomon_core::{Cluster, FaultKind, NodeId, Rng, Seed, Time};
-use rashomon_plan::{AdaptiveOptions, MaxDown, Random};
 
+use crate::config::{AdaptiveOptions, MaxDown, Random};
 use crate::executor::Executor;
 use crate::rounds::Round;
 use crate::step::{Deadlines, Step};

@@ -1,8 +1,7 @@
 //! How long a trial waits for the system to react to a fault, and what it learns.
 
-use rashomon_plan::Reaction;
-
 use super::*;
+use crate::config::Reaction;
 use crate::tests::fixtures::two_groups;
 
 const REACT: Step = Step::React { may_repeat: true };

@@ -12,8 +12,7 @@ use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
 
 use rashomon_core::{FaultKind, Seed, Time};
-use rashomon_nemesis::{can_select, select_trials};
-use rashomon_plan::{AdaptiveOptions, Avoidance, Learned, Nemesis, Pacing, Plan};
+use rashomon_plan::{AdaptiveOptions, Avoidance, Learned, Nemesis, Pacing, Plan, can_select, select_trials};
 use rashomon_results::trials::{TrialResult, TrialStatus};
 use rashomon_results::{Note, NoteKind, RunVerdict, Status};
 use rashomon_verdict::thresholds::MAX_CONTROL_RUNS;

@@ -5,8 +5,13 @@ use std::time::Duration;
 use rashomon_core::FaultKind;
 use serde::{Deserialize, Serialize};
 
-use crate::Learned;
-use crate::derives::JsonSchema;
+use super::{JsonSchema, Learned};
+
+/// The default faults. A short run uses only the first of them.
+pub const DEFAULT_KINDS: [FaultKind; 4] =
+    [FaultKind::Partition, FaultKind::Kill, FaultKind::Pause, FaultKind::PowerOff];
+/// Minimum delay at which a message counts as late rather than slow.
+pub const LEAST_LATE: Duration = Duration::from_millis(100);
 
 /// Random faults.
 #[derive(Clone, Debug, Default, PartialEq)]
@@ -18,7 +23,7 @@ pub struct Random {
     pub named: Vec<FaultKind>,
     /// When the faults begin and end.
     pub pacing: Pacing,
-    /// See [`PlanFile::max_down`](super::PlanFile::max_down).
+    /// How many nodes the faults may make unavailable at once.
     pub max_down: MaxDown,
     /// Whether message faults, such as delay and loss, affect client traffic half of the time. Otherwise they
     /// affect only traffic between nodes.
@@ -118,7 +123,7 @@ impl Random {
     }
 
     /// Whether the plan leaves open how the faults are timed and aimed.
-    pub(crate) fn names_only_kinds(&self) -> bool {
+    pub fn names_only_kinds(&self) -> bool {
         let Random {
             kinds: _,
             named: _,

@@ -36,7 +36,7 @@ impl Timetable {
     }
 
     /// The longest prefix of `kinds` that is certain to fit within the time limit.
-    pub(crate) fn fitting(&self, mut kinds: Vec<FaultKind>) -> Vec<FaultKind> {
+    pub fn fitting(&self, mut kinds: Vec<FaultKind>) -> Vec<FaultKind> {
         while !kinds.is_empty() && self.latest(&kinds) + TIME_TO_TAKE_EFFECT > self.time_limit {
             kinds.pop();
         }
@@ -54,7 +54,7 @@ impl Timetable {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::DEFAULT_KINDS;
+    use crate::config::DEFAULT_KINDS;
 
     #[test]
     fn a_short_run_asks_for_fewer_kinds_at_a_higher_pace() {

@@ -1,9 +1,9 @@
 //! `--only`: runs some trials of a plan, by their names.
 
 use rashomon_core::SmallSet;
-use rashomon_plan::{AdaptiveOptions, Nemesis, Pacing, Plan, PlanError, Random};
+use rashomon_nemesis::selectable_trials;
 
-use crate::trials::selectable_trials;
+use crate::{AdaptiveOptions, Nemesis, Pacing, Plan, PlanError, Random};
 
 /// Whether `--only` can select the trial with this name.
 pub fn can_select(plan: &Plan, name: &str) -> bool {
@@ -60,9 +60,9 @@ mod tests {
     use std::time::Duration;
 
     use rashomon_core::{FaultKind, SystemInfo};
-    use rashomon_plan::{PlanFile, Request, System, SystemKind};
 
     use super::*;
+    use crate::{PlanFile, Request, System, SystemKind};
 
     const AT_LEAST: Option<Duration> = Some(Duration::from_secs(7));
 

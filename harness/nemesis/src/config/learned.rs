@@ -11,9 +11,7 @@ use rashomon_core::{FaultKind, Point};
 use rashomon_results::PointCoverage;
 use serde::{Deserialize, Serialize};
 
-use super::Avoidance;
-use crate::derives::JsonSchema;
-use crate::is_first_start;
+use super::{Avoidance, JsonSchema, is_first_start};
 
 /// The observations of one or more runs with the adaptive nemesis.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
@@ -43,7 +41,7 @@ mod points {
     use rashomon_results::{PointCoverage, Tries};
     use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
-    use crate::derives::JsonSchema;
+    use crate::config::JsonSchema;
 
     #[derive(Serialize, Deserialize, JsonSchema)]
     pub(super) struct Listing {

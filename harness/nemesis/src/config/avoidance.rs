@@ -8,8 +8,7 @@ use rashomon_core::{FaultKind, Point};
 use rashomon_results::{UntestedFault, counted};
 use serde::{Deserialize, Serialize};
 
-use crate::derives::JsonSchema;
-use crate::is_first_start;
+use super::{JsonSchema, is_first_start};
 
 /// The number of consecutive known failures after which crashes during the first start are left out.
 const FIRST_STARTS: usize = 2;
@@ -63,7 +62,8 @@ impl Avoidance {
         all.filter(move |failure| is_first_start(failure.point.as_ref()) == in_first_start)
     }
 
-    pub(crate) fn has_first_start(&self) -> bool {
+    /// Whether crashes during the first start are left out.
+    pub fn has_first_start(&self) -> bool {
         self.recent(true).count() >= FIRST_STARTS
     }
 

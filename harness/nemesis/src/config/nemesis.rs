@@ -6,8 +6,7 @@ use std::time::Duration;
 use rashomon_core::{Disruption, Fault, FaultId, FaultKind, NodeId, Point, Roles, SmallSet, Value};
 use serde::{Deserialize, Serialize};
 
-use crate::derives::JsonSchema;
-use crate::{AdaptiveOptions, Learned, MaxDown, Pacing, Random, Timed};
+use super::{AdaptiveOptions, JsonSchema, Learned, MaxDown, Pacing, Random, Timed};
 
 /// Which faults are injected, and when.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
@@ -44,7 +43,7 @@ impl Nemesis {
     }
 
     /// Replaces names such as `worker-2` in the targets of a script.
-    pub(super) fn with_node_ids(mut self, roles: &Roles) -> Nemesis {
+    pub fn with_node_ids(mut self, roles: &Roles) -> Nemesis {
         if let Nemesis::Script(script) = &mut self {
             for step in &mut script.steps {
                 step.fault = step.fault.take().map(|fault| fault.with_node_ids(roles));
@@ -53,7 +52,8 @@ impl Nemesis {
         self
     }
 
-    pub(super) fn with_max_down(self, max_down: MaxDown) -> Nemesis {
+    /// Limits how many nodes random faults may make unavailable at once.
+    pub fn with_max_down(self, max_down: MaxDown) -> Nemesis {
         match self {
             Nemesis::Random(random) => Nemesis::Random(Random { max_down, ..random }),
             Nemesis::Script(_) | Nemesis::Recorded(_) => self,
@@ -62,7 +62,7 @@ impl Nemesis {
 
     /// Replaces built-in kinds of fault with the `custom` faults of the same name. A system file with `hosts`
     /// may define its own `kill`, for example.
-    pub(super) fn prefer_custom(&mut self, custom: &[FaultKind]) {
+    pub fn prefer_custom(&mut self, custom: &[FaultKind]) {
         let own =
             |kind: FaultKind| custom.iter().copied().find(|own| own.name() == kind.name()).unwrap_or(kind);
         match self {
