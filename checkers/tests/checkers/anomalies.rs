@@ -62,6 +62,17 @@ fn lost_write() {
 }
 
 #[test]
+fn a_lost_first_write_leaves_no_value() {
+    assert_anomaly(
+        &register("0 invoke write 7\n0 ok write 7\n1 invoke read\n1 ok read null"),
+        "lost-write",
+        &[0, 1, 2, 3],
+        "read -> null (op 2) by process 1 found no value, although write 7 (op 0) had completed before it \
+         began and nothing deleted the value after that",
+    );
+}
+
+#[test]
 fn a_pending_or_failed_write_cannot_be_lost() {
     assert_is_valid(&register(
         "0 invoke write 7\n0 ok write 7\n0 invoke write 9\n0 info write 9\n1 invoke read\n1 ok read 7",

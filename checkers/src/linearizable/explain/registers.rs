@@ -91,9 +91,14 @@ impl Explainer<'_> {
             seen.is_some_and(|seen| seen != state) && newer.ret < read.call && rest.all(wrote_before)
         })?;
         let (name, value, newer_name) = (self.full_name(read), self.state(state), self.name(newer));
+        let (found, change) = if value == "null" {
+            ("no value".to_owned(), "deleted the value".to_owned())
+        } else {
+            (format!("the old value {value}"), format!("wrote {value}"))
+        };
         let because = format!(
-            "{name} found the old value {value}, although {newer_name} had completed before it began and nothing wrote \
-             {value} after that"
+            "{name} found {found}, although {newer_name} had completed before it began and nothing {change} \
+             after that"
         );
         let is_lost = read.effect.is_read_only() && !self.is_delete(newer) && self.is_lost(newer, state);
         Some(Explanation::new(if is_lost { "lost-write" } else { self.name_of_old_value() }, because))

@@ -23,9 +23,11 @@ pub(super) fn page(examinations: &[Examination], effort: &Effort) -> String {
     format!(
         "# The zoo
 
-The zoo searches for every seeded bug. It also runs every correct system, and provokes allowed behaviour that looks like
-a bug: no violation may be reported of these. {found} of {bugs} bugs were found by every search, and {allowed} kinds of
-allowed behaviour were provoked. This page is the output of
+The zoo tests Rashomon itself. It must find each seeded bug. It must report no violation in a correct system,
+even when it provokes allowed behaviour that looks like a bug.
+
+It finds {found} of the {bugs} bugs in every search, and provokes {allowed} kinds of allowed behaviour.
+This command generates the page:
 
 ```console
 {command}
@@ -39,8 +41,8 @@ The table has the bug of each system that needed the most seeds, and every resul
 
 - *in simulation*: how many searches found the bug. For allowed behaviour: how many runs showed it.
 - *seeds*: the median number of seeds until the bug was found.
-- *time*: the median of the real time until then, here with {jobs} seeds at a time. The seeds are the same on every
-  machine, the time is not.
+- *time*: the median of the real time until then, here with {jobs} seeds at a time. The number of seeds is the same
+  on every machine, but the time is not.
 {processes}- *found by*: the checkers that reported a violation.
 
 {table}",

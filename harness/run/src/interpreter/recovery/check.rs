@@ -273,7 +273,8 @@ impl Recovery<'_> {
         // The last stage may begin again until the longest wait is over, and then has as long once more.
         let longest = limits.catch_up_timeout().saturating_mul(LONGEST_WAIT_TIMEOUTS * 2);
         Some(format!(
-            "{signal} to recover, for at most {} s ({} min if the failures come and go)",
+            "{}, for at most {} s ({} min if the failures come and go)",
+            awaited(&signal),
             timeout.as_secs(),
             longest.as_secs().div_ceil(60)
         ))
@@ -346,5 +347,25 @@ impl Recovery<'_> {
 
     fn checked_timeline(&mut self) -> &mut OpenTimeline {
         self.open.as_mut().expect("a check advances only while its timeline is open")
+    }
+}
+
+/// What happens when a signal recovers, in words that follow "waiting for".
+fn awaited(signal: &Signal) -> String {
+    match signal {
+        Signal::Ready(node) => format!("{node} to get ready"),
+        Signal::Health(node) => format!("the health check of {node} to pass"),
+        Signal::Verify => "`verify` to pass".to_owned(),
+        Signal::Rehearsal => "the steps of the rehearsal to work again".to_owned(),
+        Signal::Backlog => "acknowledged writes to become visible".to_owned(),
+        Signal::BacklogAt(node) => format!("acknowledged writes to become visible at {node}"),
+        Signal::FreshReads => "stale reads to end".to_owned(),
+        Signal::Scenario => "the requests of the scenario to succeed".to_owned(),
+        Signal::Operation(_)
+        | Signal::OperationAt(..)
+        | Signal::Writes
+        | Signal::Requests
+        | Signal::FinalReads(_)
+        | Signal::InterruptedKeys => format!("{signal} to succeed again"),
     }
 }
