@@ -1,4 +1,4 @@
-# Rashomon in a container, also as a base for an image with your program: see docs/guide/ci.md.
+# Rashomon in a container, also as a base for an image with your program: see docs/guide/containers.md.
 ARG BUILDER=rust:1.100-trixie
 ARG BASE=debian:trixie-slim
 

@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Simulates two nights, and renews suite.png for guide/ci.md. Needs `rashomon` and `chromium` in the PATH.
+# Simulates two nights, and renews suite.png for guide/suites.md. Needs `rashomon` and `chromium` in the PATH.
 set -euo pipefail
 images=$(realpath "$(dirname "$0")")
 work=$(mktemp -d)

@@ -37,4 +37,4 @@ pub use text::describe::counted;
 pub use text::headline::{VERIFY_FAILED, cause, failed_test, headline, is_error, last_output, quotes};
 #[cfg(feature = "junit")]
 pub use text::junit;
-pub use text::{describe, disruption, grades, markdown, operations, terminal};
+pub use text::{describe, disruption, grades, markdown, operations, terminal, troubleshooting};

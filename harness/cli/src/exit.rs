@@ -3,7 +3,7 @@
 use std::process::ExitCode;
 
 use rashomon_plan::PlanError;
-use rashomon_results::Status;
+use rashomon_results::{Status, troubleshooting};
 use rashomon_run::RunError;
 
 use crate::output::ending;
@@ -64,6 +64,9 @@ impl From<Exit> for ExitCode {
 pub(crate) fn fail(exit: Exit, error: &dyn std::fmt::Display) -> Exit {
     let message = rashomon_user_text::secrets::redact(&error.to_string());
     errln!("error: {message}");
+    if let Some(entry) = troubleshooting::of_error(&message) {
+        errln!("  help    {}", troubleshooting::command(entry));
+    }
     ending::report_error(message);
     exit
 }

@@ -91,6 +91,9 @@ pub struct Case {
     /// Additional results, specific to the command.
     #[serde(default, skip_serializing_if = "Map::is_empty")]
     pub details: Map<String, Value>,
+    /// The entry of the book that explains an unknown verdict. It is not stored.
+    #[serde(skip)]
+    pub help: Option<&'static str>,
 }
 
 impl Case {
@@ -106,6 +109,7 @@ impl Case {
             trials: verdict.trials.clone(),
             longest_outage: verdict.totals.longest_outage,
             faults: CaseFaults::new(verdict),
+            help: crate::troubleshooting::of_run(verdict),
             ..Case::plain(name.into(), verdict.valid, verdict.summary.clone(), verdict.info.clone())
         }
     }

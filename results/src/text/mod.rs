@@ -12,3 +12,4 @@ pub mod junit;
 pub mod markdown;
 pub mod operations;
 pub mod terminal;
+pub mod troubleshooting;

@@ -88,7 +88,8 @@ fn every_guide_with_commands_is_followed() {
         .filter(|command| command.contains("xtask follow "))
         .collect();
     let mut unfollowed = Vec::new();
-    for path in matching(&repository, "docs/guide/*.md").unwrap() {
+    let pages = ["docs/guide/*.md", "docs/recipes/*.md"].map(|pages| matching(&repository, pages).unwrap());
+    for path in pages.concat() {
         let page = path.strip_prefix(&repository).unwrap().display().to_string();
         let has_commands = fs::read_to_string(&path).unwrap().contains("```console\n$ ");
         if has_commands && !commands.iter().any(|command| command.contains(&page)) {

@@ -256,7 +256,7 @@ fn container_flags() -> Option<Finding> {
         } else {
             format!("missing: {}", missing.join(" "))
         },
-        note: "flags of `docker run` for all faults of programs; see `rashomon docs ci`",
+        note: "flags of `docker run` for all faults of programs; see `rashomon docs containers`",
     })
 }
 

@@ -1,29 +1,22 @@
-//! The workload `ack-queue` against `examples/broker.rs`, which `cargo test` builds as well.
+//! The workload `ack-queue` against `examples/broker.rs`, which `cargo test` builds as well. The system
+//! file is the book's recipe for a queue.
 
 use macro_rules_attribute::apply;
 
 use crate::live_test;
 use crate::support::{command, example, store};
 
-const FILE: &str = r#"
-name = "broker"
-nodes = 1
-workloads = ["ack-queue"]
-settle = "1s"
-expected-errors = "20%"
-[node]
-command = "'BROKER' MODE {ip}:8000"
-ready = "tcp://{ip}:8000"
-"#;
-
-const HTTP: &str = r#"[client.http]
-base = "http://{ip}:8000"
-enqueue = { post = "/enqueue/{key}/{value}" }
-receive = { post = "/receive/{key}", value = "/value", receipt = "/receipt" }
-ack = { post = "/ack/{key}/{receipt}" }
-"#;
+const RECIPE: &str = include_str!("../../../../docs/recipes/message-queue.md");
 
 const COMMAND: &str = "[client.command]\ncommand = \"'BROKER' client {ip}:8000\"";
+
+/// The recipe's file for a broker in this mode, and the same file with a client program.
+fn files(mode: &str) -> [String; 2] {
+    let file = RECIPE.split("```").nth(1).unwrap().trim_start_matches("toml");
+    let file = format!("expected-errors = '20%'{}", file.replace("./my-queue", &format!("'BROKER' {mode}")));
+    let with_program = file.split_once("[client.http]").unwrap().0.to_owned() + COMMAND;
+    [file, with_program]
+}
 
 /// The test of this system file ends with this code, and prints these words.
 #[track_caller]
@@ -38,20 +31,20 @@ fn test(file: &str, code: i32, words: &str) {
 
 #[apply(live_test!)]
 fn a_correct_broker_with_indeterminate_operations_is_valid() {
-    for client in [HTTP, COMMAND] {
-        test(&(FILE.replace("MODE", "correct") + client), 0, "valid    ack-queue");
+    for file in files("correct") {
+        test(&file, 0, "valid    ack-queue");
     }
 }
 
 #[apply(live_test!)]
 fn a_broker_that_drops_messages_is_invalid() {
-    for client in [HTTP, COMMAND] {
-        let file = format!("recovery-timeout = '3s'{}{client}", FILE.replace("MODE", "lossy"));
-        test(&file, 1, "lost-element");
+    for file in files("lossy") {
+        test(&format!("recovery-timeout = '3s'\n{file}"), 1, "lost-element");
     }
 }
 
 #[apply(live_test!)]
 fn the_file_must_say_how_long_messages_are_hidden() {
-    test(&(FILE.replace("settle = \"1s\"", "") + HTTP), 254, "needs `settle`");
+    let [file, _] = files("correct");
+    test(&file.replace("settle = \"1s\"", ""), 254, "needs `settle`");
 }

@@ -139,22 +139,35 @@ fn each_system_has_a_page() {
 }
 
 #[test]
-fn the_tables_list_each_system() {
+fn the_table_lists_each_system() {
     let (systems, marks) = (systems(), ["<!-- systems -->", "\n<!-- /systems -->"]);
     let mut table = "\n\n| family | system | what it is | seeded bugs |\n|---|---|---|---|\n".to_owned();
     for SystemInfo { name, family, summary, bugs, .. } in &systems {
         writeln!(table, "| {family} | [`{name}`]({name}.md) | {summary} | {} |", bugs.len()).unwrap();
     }
     assert_part_current("docs/systems/index.md", marks, &table);
+}
 
-    let mut table = "\n\n| family | systems | seeded bugs |\n|---|---|---|\n".to_owned();
-    for members in systems.chunk_by(|one, next| one.family == next.family) {
-        let links: Vec<String> =
-            members.iter().map(|system| format!("[`{0}`](docs/systems/{0}.md)", system.name)).collect();
-        let bugs: usize = members.iter().map(|system| system.bugs.len()).sum();
-        writeln!(table, "| {} | {} | {bugs} |", members[0].family, links.join(", ")).unwrap();
+#[test]
+fn recipes_show_the_files_of_their_examples() {
+    for (recipe, file) in [("rest-api", "rest/items.toml"), ("compose-project", "compose/shop.toml")] {
+        let text = fs::read_to_string(root().join("examples").join(file)).unwrap();
+        let start = format!("<!-- examples/{file} -->\n\n```toml\n");
+        assert_part_current(&format!("docs/recipes/{recipe}.md"), [&start, "```"], &text);
     }
-    assert_part_current("README.md", marks, &table);
+}
+
+#[test]
+fn the_first_pages_and_the_recipes_are_short() {
+    let text = |page: &Path| fs::read_to_string(root().join(page)).unwrap();
+    let words = |page: &Path| text(page).split_whitespace().count();
+    let start = ["install", "your-system", "read-a-verdict", "ci"];
+    let start: usize = start.map(|page| words(Path::new(&format!("docs/guide/{page}.md")))).iter().sum();
+    assert!(start <= 3000, "the part Start has {start} words");
+    for recipe in fs::read_dir(root().join("docs/recipes")).unwrap().map(|entry| entry.unwrap().path()) {
+        assert!(words(&recipe) <= 300, "{} has {} words", recipe.display(), words(&recipe));
+    }
+    assert!(text(Path::new("README.md")).lines().count() <= 150);
 }
 
 #[test]

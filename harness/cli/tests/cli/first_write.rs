@@ -68,7 +68,11 @@ fn a_client_program_may_be_the_store_of_a_placeholder() {
 fn a_unix_socket_of_the_user_is_not_taken_for_the_node() {
     let folder = store::folder("node.ready = { command = 'true --socket=db.sock' }", "");
     let _server = UnixListener::bind(folder.path().join("db.sock")).unwrap();
-    run(&folder, TEST).exits(254).logs("another server already listens at").logs("db.sock");
+    run(&folder, TEST)
+        .exits(254)
+        .logs("another server already listens at")
+        .logs("db.sock")
+        .logs("docs another-server-already-listens");
 }
 
 #[apply(live_test!)]
@@ -94,6 +98,7 @@ fn the_data_of_the_last_run_is_a_usage_error() {
     run(&folder, &format!("{TEST} --seeds 3"))
         .exits(254)
         .logs("has data before the first write")
+        .logs("docs data-before-the-first-write")
         .logs("keep its data in {dir}");
     let log = fs::read(folder.path().join("log")).unwrap();
     run(&folder, TEST).exits(254);

@@ -46,6 +46,7 @@ mod suites;
 mod system_files;
 mod tools;
 mod trace;
+mod troubleshooting;
 mod values;
 mod versions;
 mod word_count;

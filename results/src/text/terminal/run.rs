@@ -12,7 +12,7 @@ use crate::Overlap;
 use crate::model::plan::PlanView;
 use crate::model::trials;
 use crate::model::verdict::{checks, is_statistic};
-use crate::text::describe;
+use crate::text::{describe, troubleshooting};
 use crate::{Ended, EntryInfo, RunVerdict, SeededBug, Shrunk, Status};
 
 /// Maximum number of problems or causes shown.
@@ -74,6 +74,7 @@ pub fn render(shown: &Shown<'_>, style: Style) -> String {
     page.place("races", overlap.map(Overlap::describe));
     page.place("system", verdict.info.own_version());
     page.place("about", verdict.info.page.as_ref());
+    page.place("help", troubleshooting::of_run(verdict).map(troubleshooting::command));
     page.place("again", shown.command());
     page.place("report", shown.report.map(Path::display));
     page.finish()

@@ -9,7 +9,7 @@ use super::page::{Page, Style};
 use super::run::Shown;
 use crate::model::systems::Grid;
 use crate::model::{assertions, trials};
-use crate::text::grades;
+use crate::text::{grades, troubleshooting};
 use crate::{Baseline, Case, EntryInfo, FindingGroup, Status, Suite};
 
 /// Maximum number of findings and of other failed cases: in a summary, and in a verbose verdict.
@@ -62,6 +62,7 @@ pub fn render_suite(suite: &Suite, example: Option<&Shown<'_>>, style: Style) ->
     }
     let of_example = example.into_iter().flat_map(|shown| &shown.verdict.findings);
     page.entries(of_example.chain(findings.iter().map(|group| group.finding)));
+    page.place("help", troubleshooting::of_suite(suite).map(troubleshooting::command));
     if let Some(example) = example {
         page.place("again", example.command());
         page.place("report", example.report.map(Path::display));
