@@ -15,6 +15,7 @@ use crate::arrivals::Birth;
 use crate::calls::timers::Timers;
 use crate::calls::{self, Call, descriptors};
 use crate::clock::{Clock, Clocks};
+use crate::host::Data;
 use crate::threads::{Answer, Awaited, Process, State, Thread, Wait};
 
 /// The virtual time that a call takes.
@@ -57,8 +58,7 @@ pub struct Scheduler {
     pub(crate) observer: Observer,
     /// The id of the first process in its own namespace.
     pub(crate) inner_id: i32,
-    /// The device of the host's folder.
-    pub(crate) data_device: u64,
+    pub(crate) data: Data,
     pub(crate) clock: Clock,
     /// In the order of their starts.
     pub(crate) threads: Vec<Thread>,
@@ -87,16 +87,11 @@ pub struct Scheduler {
 
 impl Scheduler {
     /// A scheduler for a process that is about to make its first call.
-    pub(crate) fn new(
-        observer: Observer,
-        inner_id: i32,
-        data_device: u64,
-        seed: Seed,
-    ) -> io::Result<Scheduler> {
+    pub(crate) fn new(observer: Observer, inner_id: i32, data: Data, seed: Seed) -> io::Result<Scheduler> {
         Ok(Scheduler {
             observer,
             inner_id,
-            data_device,
+            data,
             clock: Clock::new()?,
             threads: Vec::new(),
             processes: Vec::new(),
@@ -206,7 +201,12 @@ impl Scheduler {
         if let Some((position, _)) = waits().find(|(_, wait)| wait.at_deadline == Answer::Pass) {
             return Some(position);
         }
-        let due = || waits().filter(|(_, wait)| wait.is_due(&self.clock)).map(|(position, _)| position);
+        let all_due = || waits().filter(|(_, wait)| wait.is_due(&self.clock));
+        let is_any_certain = all_due().any(|(_, wait)| !wait.needs_certainty());
+        let due = || {
+            let due = all_due().filter(move |(_, wait)| !(is_any_certain && wait.needs_certainty()));
+            due.map(|(position, _)| position)
+        };
         let last = due().find(|position| Some(self.threads[*position].id) == self.last_thread);
         match due().count() {
             0 | 1 => due().next(),

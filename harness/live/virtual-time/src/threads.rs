@@ -150,6 +150,14 @@ impl Wait {
         Wait { at_deadline: answer, ..Wait::new(Awaited::Turn, Some(deadline), Interruption::Never) }
     }
 
+    /// Whether a signal may interrupt the wait, and its answer is wrong if another thread gets that signal.
+    /// So the others have their turns first.
+    pub(crate) fn needs_certainty(&self) -> bool {
+        self.may_have_signal
+            && self.interruption == Interruption::Restarts
+            && !matches!(self.awaited, Awaited::Futex(_))
+    }
+
     pub(crate) fn is_due(&self, clock: &Clock) -> bool {
         self.is_woken || self.has_expired(clock)
     }

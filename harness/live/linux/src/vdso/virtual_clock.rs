@@ -16,8 +16,9 @@ use rustix::mm::{MapFlags, ProtFlags, mmap, munmap};
 use super::{JUMP, Vdso};
 use crate::{foreign_memory, read_only};
 
-/// How far each reading moves the clock, so that a loop that waits for a time comes to an end.
-pub const READING: Duration = Duration::from_micros(1);
+/// How far each reading moves the clock, so that a loop that waits for a time comes to an end. A real
+/// reading takes about as long.
+pub const READING: Duration = Duration::from_nanos(50);
 /// The first reading of a program calls `clock_gettime` for this clock. The call must return a descriptor of
 /// the [`ClockPage`].
 pub const PAGE_REQUEST: u32 = super::MARK;

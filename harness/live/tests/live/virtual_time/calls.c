@@ -25,6 +25,7 @@
 #include <sys/resource.h>
 #include <sys/signalfd.h>
 #include <sys/socket.h>
+#include <sys/stat.h>
 #include <sys/syscall.h>
 #include <sys/time.h>
 #include <sys/timerfd.h>
@@ -128,6 +129,36 @@ static void clocks(void) {
     for (long begun = now_ms(); now_ms() < begun + SHORT_MS;) {
     }
     puts("a loop that reads the clock ends");
+}
+
+static int is_recent(long seconds) {
+    return labs(seconds - time(NULL)) < LONG_S;
+}
+
+static void files(void) {
+    struct stat status;
+    struct statx extended;
+    int file = open("log", O_CREAT | O_WRONLY, 0600);
+    SHOW(syscall(SYS_fstat, file, &status) == 0 && is_recent(status.st_mtime));
+    SHOW(write(file, "a", 1));
+    SHOW(syscall(SYS_stat, "log", &status) == 0 && is_recent(status.st_mtime));
+    SHOW(write(file, "b", 1));
+    SHOW(syscall(SYS_lstat, realpath("log", NULL), &status) == 0 && is_recent(status.st_mtime));
+    SHOW(syscall(SYS_newfstatat, open(".", O_RDONLY), "", &status, AT_EMPTY_PATH) == 0 && is_recent(status.st_mtime));
+    SHOW(write(file, "c", 1));
+    SHOW(statx(open(".", O_RDONLY), "log", 0, STATX_MTIME, &extended) == 0 && is_recent(extended.stx_mtime.tv_sec));
+    SHOW(futimens(file, (struct timespec[]){{7, 0}, {7, 0}}) + fstat(file, &status) + status.st_mtime);
+    SHOW(stat("missing", &status));
+    SHOW(syscall(SYS_stat, NULL, &status));
+    SHOW(connect(socket(AF_UNIX, SOCK_STREAM, 0), &(struct sockaddr){AF_UNIX, "missing"}, sizeof(struct sockaddr)));
+}
+
+static void readings(void) {
+    long begun = now_ms();
+    for (int count = 0; count < 100000; count++) {
+        now_ms();
+    }
+    printf("%ld ms on %ld core\n", now_ms() - begun, sysconf(_SC_NPROCESSORS_ONLN));
 }
 
 static int words[2];
@@ -486,6 +517,7 @@ static void serve(void) {
 }
 
 static void call(void) {
+    SHOW(creat("server", 0600));
     SHOW(connect(socket(AF_UNIX, SOCK_STREAM, 0), &(struct sockaddr){AF_UNIX, "server"}, sizeof(struct sockaddr)));
 }
 
@@ -502,7 +534,7 @@ int main(int count, char **arguments) {
         {"clocks", clocks},   {"futexes", futexes}, {"reads", reads},         {"polls", polls},
         {"timers", timers},   {"signals", signals}, {"processes", processes}, {"machine", machine},
         {"chances", chances}, {"spin", spin},       {"block", block},         {"serve", serve},
-        {"call", call},       {"read-signals", read_signals},
+        {"call", call},       {"files", files},     {"readings", readings},   {"read-signals", read_signals},
     };
     setvbuf(stdout, NULL, _IONBF, 0);
     for (size_t position = 0; count == 2 && position < sizeof groups / sizeof *groups; position++) {

@@ -12,6 +12,8 @@ use rashomon_virtual_time::{Clocks, FOLDER, Host, Obstacle, Progress, Streams};
 
 tests! {
     sleeps_and_clocks_are_those_of_the_kernel: check_virtual_time,
+    files_have_the_times_that_the_kernel_would_give_them: check_virtual_time,
+    many_readings_of_the_clock_take_little_time: check_virtual_time,
     futexes_are_those_of_the_kernel: check_virtual_time,
     reads_and_writes_are_those_of_the_kernel: check_virtual_time,
     polls_are_those_of_the_kernel: check_virtual_time,
@@ -84,6 +86,14 @@ fn assert_same_as_real(group: &str) {
 
 fn sleeps_and_clocks_are_those_of_the_kernel() {
     assert_same_as_real("clocks");
+}
+
+fn files_have_the_times_that_the_kernel_would_give_them() {
+    assert_same_as_real("files");
+}
+
+fn many_readings_of_the_clock_take_little_time() {
+    assert_eq!(simulate("readings", 1).unwrap(), "5 ms on 1 core\n");
 }
 
 fn futexes_are_those_of_the_kernel() {

@@ -1,11 +1,15 @@
 //! A parked call, and the memory that its arguments point to.
 
+use std::ffi::OsStr;
+use std::os::unix::ffi::OsStrExt;
+use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use rashomon_linux::foreign_memory;
 use rashomon_linux::seccomp::PendingCall;
 use rustix::io::{Errno, Result};
 
+const PAGE: u64 = 4096;
 const NANOSECOND: Duration = Duration::from_nanos(1);
 const MICROSECOND: Duration = Duration::from_micros(1);
 
@@ -58,6 +62,29 @@ impl Call {
     pub(super) fn read(self, address: u64, length: usize) -> Result<Vec<u8>> {
         let mut bytes = vec![0; length];
         foreign_memory::read(self.thread, address, &mut bytes).map(|()| bytes)
+    }
+
+    /// The bytes before the next zero, but no more than a path may have.
+    pub(super) fn read_text(self, address: u64) -> Result<Vec<u8>> {
+        // The next page need not exist.
+        let first = PAGE - address % PAGE;
+        let mut text = self.read(address, first as usize)?;
+        if !text.contains(&0) {
+            text.extend(self.read(address + first, PAGE as usize)?);
+        }
+        Ok(text.into_iter().take_while(|byte| *byte != 0).collect())
+    }
+
+    /// The path by which the harness reaches a name that is relative to this descriptor of the thread.
+    pub(super) fn reach(self, folder: i32, name: &[u8]) -> PathBuf {
+        let name = Path::new(OsStr::from_bytes(name));
+        let mut path = PathBuf::from(format!("/proc/{}", self.thread));
+        match name.strip_prefix("/") {
+            Ok(below) => path.extend([Path::new("root"), below]),
+            Err(_) if folder == libc::AT_FDCWD => path.extend([Path::new("cwd"), name]),
+            Err(_) => path.extend(Path::new(&format!("fd/{folder}")).iter().chain(name)),
+        }
+        path
     }
 
     pub(super) fn read_int(self, address: u64) -> Result<i32> {

@@ -125,7 +125,7 @@ pub(super) fn without_waiting(awaited: Awaited) -> Wait {
 
 pub(super) fn write(scheduler: &mut Scheduler, call: Call) -> Begun {
     let file = scheduler.descriptor(call.process, call.int(0))?;
-    if fstat(&file)?.st_dev != scheduler.data_device {
+    if fstat(&file)?.st_dev != scheduler.data.device {
         return Ok(Answer::Pass.into());
     }
     let disk = fstatvfs(&file)?;

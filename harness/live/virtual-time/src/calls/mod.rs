@@ -9,6 +9,7 @@ mod call;
 
 pub(crate) mod descriptors;
 mod environment;
+mod files;
 pub(crate) mod futex;
 pub(crate) mod processes;
 mod signals;
@@ -97,6 +98,12 @@ const TABLE: &[Entry] = &[
     entry(232, descriptors::epoll_wait),
     entry(281, descriptors::epoll_pwait),
     entry(441, descriptors::epoll_pwait2),
+    // Files.
+    entry(4, files::stat),
+    entry(6, files::stat), // lstat
+    entry(5, files::fstat),
+    entry(262, files::stat_at), // newfstatat
+    entry(332, files::stat_at), // statx
     // Time.
     entry(24, time::sched_yield),
     entry(35, time::nanosleep),

@@ -118,7 +118,7 @@ pub(super) fn interruption(
         _ if !receivers.contains(&call.thread) => None,
         Interruption::Restarts if receivers.len() == 1 => Some(Answer::Fail(RESTART)),
         // Another thread may have the signal, and every caller of a futex expects this error.
-        Interruption::Restarts if !matches!(wait.awaited, Awaited::Futex(_)) => {
+        Interruption::Restarts if wait.needs_certainty() => {
             return Err(Obstacle::Unsupported(
                 "a signal that its main thread blocks, and several others accept",
             ));
@@ -137,5 +137,12 @@ fn receivers(scheduler: &Scheduler, process: u32, signals: u64) -> Vec<u32> {
     let parent = scheduler.process(process).map(|process| process.bereaved);
     let parent = parent.filter(|parent| signals == bit(libc::SIGCHLD) && threads().any(|id| id == *parent));
     let preferred = parent.unwrap_or(process);
-    if accepts(&preferred) { vec![preferred] } else { threads().filter(accepts).collect() }
+    if accepts(&preferred) {
+        return vec![preferred];
+    }
+    // A thread that has had a turn since then would have taken the signal.
+    let has_waited = |thread: &&Thread| {
+        thread.wait().is_none_or(|wait| wait.may_have_signal || wait.interruption == Interruption::Never)
+    };
+    scheduler.threads_of(process).filter(has_waited).map(|thread| thread.id).filter(accepts).collect()
 }

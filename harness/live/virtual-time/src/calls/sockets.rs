@@ -20,11 +20,14 @@ pub(super) fn socket(_: &mut Scheduler, call: Call) -> Begun {
 }
 
 pub(super) fn connect(_: &mut Scheduler, call: Call) -> Begun {
-    // The C library looks for its cache of users and hosts, which most machines lack.
+    // The C library looks for its cache of users and hosts, which must not make machines differ.
     const CACHE: &[u8] = b"/nscd/socket";
     let length = (call.int(2) as usize).min(size_of::<libc::sockaddr_un>());
     let address = call.read(call.argument(1), length)?;
-    if address.windows(CACHE.len()).any(|part| part == CACHE) {
+    let path = address.strip_prefix(&(libc::AF_UNIX as u16).to_ne_bytes());
+    let path = path.and_then(|path| path.split(|byte| *byte == 0).next());
+    // Libraries try servers that they can do without, such as `uuidd`.
+    if path.is_some_and(|path| path.ends_with(CACHE) || !call.reach(libc::AT_FDCWD, path).exists()) {
         return Ok(Answer::Fail(Errno::NOENT).into());
     }
     unsupported(NETWORK)

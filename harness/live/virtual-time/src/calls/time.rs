@@ -12,7 +12,11 @@ use crate::threads::{Answer, Awaited, Interruption, Rest, Wait};
 /// The ticks that `times` counts in a second.
 const TICKS: u128 = 100;
 
-pub(super) fn sched_yield(_: &mut Scheduler, _: Call) -> Begun {
+pub(super) fn sched_yield(scheduler: &mut Scheduler, _: Call) -> Begun {
+    // The vDSO makes this call at the end of a quantum. That is no sign of polling.
+    if scheduler.clock.is_quantum_over() {
+        return returns(0);
+    }
     Ok(Wait { at_deadline: Answer::Return(0), ..without_waiting(Awaited::Signal(0)) })
 }
 

@@ -11,7 +11,7 @@ use std::os::unix::process::{CommandExt, ExitStatusExt};
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, ExitStatus, Stdio};
 use std::sync::LazyLock;
-use std::time::Duration;
+use std::time::{Duration, SystemTime};
 
 use rashomon_core::Seed;
 use rashomon_linux::mount::path_of;
@@ -27,6 +27,14 @@ pub const FOLDER: &str = "/dev/shm";
 /// How many bytes the files in that folder may have.
 pub(crate) const MAX_DATA: u64 = 512 << 20;
 
+/// The file system of that folder.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Data {
+    pub(crate) device: u64,
+    /// A real time before its first file.
+    pub(crate) created: SystemTime,
+}
+
 /// The machine of some programs. Dropping it ends them, and deletes their files.
 ///
 /// It runs this executable as a [`Subprocess`], which must call [`serve`].
@@ -34,6 +42,7 @@ pub(crate) const MAX_DATA: u64 = 512 << 20;
 pub struct Host {
     server: Server,
     folder: File,
+    data: Data,
 }
 
 #[derive(Debug)]
@@ -46,6 +55,7 @@ impl Host {
     /// Creates the namespaces. An error says what this machine lacks.
     pub fn start() -> io::Result<Host> {
         calls::patch()?;
+        let created = SystemTime::now();
         let (own, other) =
             socketpair(AddressFamily::UNIX, SocketType::SEQPACKET, SocketFlags::CLOEXEC, None)?;
         // With a process group of its own, it does not get the Ctrl-C of a terminal.
@@ -58,7 +68,9 @@ impl Host {
             .spawn()?;
         let server = Server { process, channel: Channel(own) };
         let (_, folder) = server.reply_with_descriptor()?;
-        Ok(Host { server, folder: folder.into() })
+        let folder = File::from(folder);
+        let data = Data { device: folder.metadata()?.dev(), created };
+        Ok(Host { server, folder, data })
     }
 
     /// The path by which this thread reaches a path that programs see below [`FOLDER`].
@@ -79,7 +91,7 @@ impl Host {
         };
         self.server.channel.send(&Order::Start(launch), &streams.each_ref().map(AsFd::as_fd))?;
         let (id, listener) = self.server.reply_with_descriptor()?;
-        let mut program = Scheduler::new(listener.into(), id, self.folder.metadata()?.dev(), seed)?;
+        let mut program = Scheduler::new(listener.into(), id, self.data, seed)?;
         program.settle(&mut NoStreams).map_err(io::Error::other)?;
         Ok(program)
     }

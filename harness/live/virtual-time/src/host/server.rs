@@ -5,14 +5,15 @@ use std::ffi::CString;
 use std::fs::{self, File, Permissions};
 use std::io;
 use std::os::fd::{AsFd, OwnedFd};
-use std::os::unix::fs::PermissionsExt;
+use std::os::unix::fs::{MetadataExt, PermissionsExt};
 use std::os::unix::process::CommandExt;
+use std::path::Path;
 use std::process::Command;
 
 use rashomon_linux::seccomp::Observer;
 use rashomon_linux::{Ids, doing, enter_mapped_user_namespace, namespace, run_in_child};
 use rashomon_process::privileges::{self, Access};
-use rustix::mount::{MountFlags, mount};
+use rustix::mount::{MountFlags, mount, mount_bind};
 use rustix::process::{WaitOptions, setsid, wait};
 
 use super::channel::{Channel, Launch, Order, Reply};
@@ -22,7 +23,8 @@ use crate::calls;
 /// Carries out the orders that arrive on standard input, until the harness closes it or ends.
 pub fn serve() -> io::Result<()> {
     let channel = Channel(io::stdin().as_fd().try_clone_to_owned()?);
-    let init = enter_namespaces().and_then(|()| run_in_child(|| report(&channel, take_orders(&channel))));
+    let init = enter_namespaces()
+        .and_then(|access| run_in_child(|| report(&channel, take_orders(&channel, access))));
     if report(&channel, init.map(drop)) == 0 {
         wait(WaitOptions::empty())?;
     }
@@ -37,37 +39,71 @@ fn report(channel: &Channel, result: io::Result<()>) -> i32 {
     1
 }
 
-fn enter_namespaces() -> io::Result<()> {
+fn enter_namespaces() -> io::Result<Access> {
+    let access = privileges::acquire()?;
     // A run must not depend on who starts it, and Java looks up its user. So every program runs as root.
-    if privileges::acquire()? == Access::UserNamespace
+    if access == Access::UserNamespace
         && let Some(maps) = Ids::One.container_maps(0, 0)
     {
         enter_mapped_user_namespace(&maps).map_err(doing("becoming root of a user namespace"))?;
     }
     namespace::own_mounts().map_err(doing("creating a mount namespace"))?;
     namespace::own_process_ids().map_err(doing("creating a PID namespace"))?;
-    namespace::fix_addresses_and_timeouts().map_err(doing("turning off random addresses"))
+    namespace::fix_addresses_and_timeouts().map_err(doing("turning off random addresses"))?;
+    Ok(access)
 }
 
 /// Gives the programs empty folders, so that no file reaches another run.
-fn mount_folders() -> io::Result<()> {
+fn mount_folders(access: Access) -> io::Result<()> {
     namespace::mount_proc().map_err(doing("mounting /proc"))?;
     // A program that exceeds the limit is stopped before it finds the disk full.
     let options = CString::new(format!("size={}", 2 * MAX_DATA))?;
     mount("tmpfs", FOLDER, "tmpfs", MountFlags::NOSUID | MountFlags::NODEV, Some(options.as_c_str()))
         .map_err(doing(format!("mounting {FOLDER}")))?;
+    cover_tmp(access)
+}
+
+/// Keeps the changes in `/tmp` within the run.
+fn cover_tmp(access: Access) -> io::Result<()> {
     let [upper, work] = ["tmp", "tmp-work"].map(|name| format!("{FOLDER}/{name}"));
     fs::create_dir(&upper)?;
     fs::create_dir(&work)?;
     fs::set_permissions(&upper, Permissions::from_mode(0o1777))?;
-    let options = CString::new(format!("lowerdir=/tmp,upperdir={upper},workdir={work}"))?;
+    let mut options = format!("lowerdir=/tmp,upperdir={upper},workdir={work}");
+    if access == Access::UserNamespace {
+        options.push_str(",userxattr");
+        // A change below a folder copies it, which fails if its owner has no id in this namespace.
+        for entry in fs::read_dir("/tmp")?.flatten() {
+            if let Ok(status) = entry.metadata()
+                && status.is_dir()
+                && status.mode() & 0o002 != 0
+            {
+                let copy = Path::new(&upper).join(entry.file_name());
+                fs::create_dir(&copy)?;
+                fs::set_permissions(copy, status.permissions())?;
+            }
+        }
+    }
+    let options = CString::new(options)?;
     // Where the kernel refuses this, runs share /tmp, as they do in real time.
     let _ = mount("overlay", "/tmp", "overlay", MountFlags::empty(), Some(options.as_c_str()));
     Ok(())
 }
 
-fn take_orders(channel: &Channel) -> io::Result<()> {
-    mount_folders()?;
+/// Programs choose their number of threads by these files, so a run would differ between machines.
+fn show_one_core() -> io::Result<()> {
+    let cores = format!("{FOLDER}/cores");
+    fs::write(&cores, "0\n")?;
+    for name in ["online", "possible", "present"] {
+        // A container may have no such files.
+        let _ = mount_bind(&cores, format!("/sys/devices/system/cpu/{name}"));
+    }
+    Ok(())
+}
+
+fn take_orders(channel: &Channel, access: Access) -> io::Result<()> {
+    mount_folders(access)?;
+    show_one_core()?;
     channel.send(&Reply::Ok(0), &[File::open(FOLDER)?.as_fd()])?;
     let mut statuses = BTreeMap::new();
     while let Some((order, streams)) = channel.receive()? {
