@@ -45,6 +45,7 @@ pub use conditions::Conditions;
 pub use failure::{Failure, RECOVERY_CHECK};
 pub use incident::Incident;
 pub use judge::{judge, judge_history, without_facts};
+pub use known::OLD_VALUE;
 pub use observation::{DeadlineKind, InjectedFault, Late, Observation, OtherCause, Symptom, Work};
 pub use record::{BrokenInvariant, Check, CheckResult, Facts, MAX_KEPT, MAX_TRIES, Record, Retry};
 pub use rows::INVARIANTS;

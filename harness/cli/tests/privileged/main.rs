@@ -71,6 +71,7 @@ fn main() -> ExitCode {
         virtual_time::each_workload_is_valid_and_shows_its_bug,
         virtual_time::a_seed_repeats_its_history_and_its_logs,
         virtual_time::a_search_finds_a_bug_in_virtual_time_and_shrinks_it_there,
+        virtual_time::a_shrunk_failure_to_converge_passes_once_it_is_fixed,
         virtual_time::a_program_that_exits_is_invalid_and_one_that_cannot_be_simulated_is_unknown,
         virtual_time::what_only_real_time_has_is_refused_with_its_cause,
         virtual_time::a_search_goes_on_in_real_time_with_the_reason,

@@ -76,6 +76,18 @@ pub(crate) fn a_search_finds_a_bug_in_virtual_time_and_shrinks_it_there() {
     support::feed_command(repeat.arg(result["plan"].as_str().unwrap()), "").exits(1);
 }
 
+pub(crate) fn a_shrunk_failure_to_converge_passes_once_it_is_fixed() {
+    let folder = folder_with(r#"exec "$EXAMPLE" g-set $(cat "$(dirname "$0")/bug")"#);
+    fs::write(folder.path().join("bug"), "replace").unwrap();
+    support::run(&folder, "sim ./node --seed 1 -w g-set -t 2s --rate 20 --nemesis none --set settle=2s")
+        .exits(1);
+    fs::rename(folder.path().join("runs/latest/shrunk.json"), folder.path().join("shrunk.json")).unwrap();
+    assert!(read(&folder, "shrunk.json").contains(r#""generated": true"#));
+    support::run(&folder, "sim --plan shrunk.json").exits(1);
+    fs::write(folder.path().join("bug"), "").unwrap();
+    support::run(&folder, "sim --plan shrunk.json").exits(0);
+}
+
 pub(crate) fn a_program_that_exits_is_invalid_and_one_that_cannot_be_simulated_is_unknown() {
     for (action, code, text) in [
         ("echo 'the end' >&2; exit 3", 1, "exited with status 3"),

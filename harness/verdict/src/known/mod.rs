@@ -36,6 +36,7 @@ use super::control::of_other_run;
 use super::{CONTROL_RUN, InjectedFault, MAX_MATCHED};
 use crate::MAX_KEPT;
 use occurrence::Occurrence;
+pub use signature::OLD_VALUE;
 use signature::Signature;
 
 /// The anomaly name for any failure that disappeared in a control run without one particular fault.

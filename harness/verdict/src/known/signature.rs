@@ -14,7 +14,7 @@ use super::remainder::REGISTER;
 
 /// The anomaly names for a register that returns an old value. One bug can get any of them, depending on the
 /// operations that follow.
-pub(super) const OLD_VALUE: [&str; 3] = ["stale-read", "lost-write", "lost-update"];
+pub const OLD_VALUE: [&str; 3] = ["stale-read", "lost-write", "lost-update"];
 /// The names that an entry needs for an old value that stays until the end of the run: at some nodes, or at
 /// all. So an entry for a replica that lags accepts neither, and one for a stuck replica accepts no loss.
 pub(super) const STUCK_REPLICA: &str = "stuck-replica";

@@ -23,6 +23,7 @@ use rashomon_plan::{Plan, RecordedFault};
 use rashomon_results::{CommandLine, Finding, ScheduleEntry, Shrunk, Size};
 use rashomon_run::progress::NoObserver;
 use rashomon_run::{SimulatedRun, Source, simulate};
+use rashomon_verdict::OLD_VALUE;
 use rashomon_verdict::check::Limits;
 use thiserror::Error;
 
@@ -82,7 +83,8 @@ pub fn shrink(
         _ => return Err(NotShrunk::NotInvalid(original.verdict.valid)),
     };
     let whole = Schedule::of(&plan, &original.history, &original.schedule);
-    let search = Shrinker::new(finding.clone(), effort, begun, interrupted, watch);
+    let alike = alike(&finding, &plan);
+    let search = Shrinker::new(alike.clone(), effort, begun, interrupted, watch);
     let generated = Schedule::generated(plan.clone());
     // A finding that work is stuck holds only if the system had the whole closing phase to finish that work.
     // A list of operations has no such phase, so the operations must stay generated.
@@ -91,10 +93,13 @@ pub fn shrink(
         .checkers
         .iter()
         .any(|checker| checker.checker == finding.checker && is_stuck(checker, &plan));
-    let listed = if needs_closing {
+    // In the same way, nodes that agree only eventually need their time before the final reads.
+    let end = original.verdict.totals.start + plan.time_limit;
+    let found = search::found_at(&finding, &original.verdict, &original.history);
+    let listed = if needs_closing || converges(&plan) && found >= Some(end) {
         None
     } else if plan.system.kind.is_program() {
-        window(&search, &plan, &original, &finding)
+        found.and_then(|found| window(&search, &plan, &original, found))
     } else {
         search.fails(&whole).map(|_| whole.clone())
     };
@@ -116,8 +121,9 @@ pub fn shrink(
     let never = AtomicBool::new(false);
     let description = simulate(Source::Schedule(&current), limits, true, &mut NoObserver, &never)?;
     let listed = Schedule::of(&current.plan, &description.history, &description.schedule);
+    let is_shown = |finding: &Finding| finding.among(&description.verdict.checkers).next().is_some();
     let shrunk = Shrunk {
-        finding,
+        finding: alike.into_iter().find(is_shown).unwrap_or(finding),
         seed: plan.seed.0,
         command: command.to_string(),
         before: size(&whole, &original),
@@ -129,18 +135,32 @@ pub fn shrink(
     Ok(Schedule { shrunk: Some(shrunk), ..current })
 }
 
-/// A short list of operations and faults with which a program has the finding of its `original` run.
-fn window(
-    search: &Shrinker<'_>,
-    plan: &Plan,
-    original: &SimulatedRun,
-    finding: &Finding,
-) -> Option<Schedule> {
+/// A short list of operations and faults with which a program has the finding of its `original` run, which
+/// showed at the time `found`.
+fn window(search: &Shrinker<'_>, plan: &Plan, original: &SimulatedRun, found: Time) -> Option<Schedule> {
     // A fault that waited for a message again would miss the operations of its time.
     let timed = |entry: &ScheduleEntry| ScheduleEntry { point: None, waited: None, ..entry.clone() };
     let whole = Schedule::of(plan, &original.history, &Vec::from_iter(original.schedule.iter().map(timed)));
-    let found = search::found_at(finding, &original.verdict, &original.history)?;
     passes::window::shortest(search, &whole, found, original.verdict.totals.first_ok.unwrap_or_default())
+}
+
+/// The findings that count as this one. For a program, the name of a read of an old value depends on the
+/// final reads, which a shorter list lacks.
+fn alike(finding: &Finding, plan: &Plan) -> Vec<Finding> {
+    let is_old_value = plan.system.kind.is_program() && OLD_VALUE.contains(&finding.anomaly.as_str());
+    let others = OLD_VALUE.into_iter().filter(|name| is_old_value && *name != finding.anomaly);
+    let others = others.map(|name| Finding { anomaly: name.to_owned(), ..finding.clone() });
+    std::iter::once(finding.clone()).chain(others).collect()
+}
+
+/// Whether the nodes of a program need to agree only eventually.
+fn converges(plan: &Plan) -> bool {
+    let workload = plan.system.workload(&plan.workload).filter(|_| plan.system.kind.is_program());
+    workload.is_some_and(|info| {
+        let mut workload = (info.make)();
+        workload.allow_lag();
+        workload.converges()
+    })
 }
 
 fn is_stuck(verdict: &Verdict, plan: &Plan) -> bool {

@@ -37,7 +37,7 @@ pub struct Progress {
 
 /// Runs attempts until it reaches a limit.
 pub(super) struct Shrinker<'a> {
-    finding: Finding,
+    findings: Vec<Finding>,
     jobs: usize,
     max_attempts: u64,
     deadline: Option<Instant>,
@@ -48,16 +48,16 @@ pub(super) struct Shrinker<'a> {
 }
 
 impl<'a> Shrinker<'a> {
-    /// Looks for runs with this anomaly.
+    /// Looks for runs with one of these anomalies.
     pub(super) fn new(
-        finding: Finding,
+        findings: Vec<Finding>,
         effort: &Effort,
         begun: Instant,
         interrupted: &'a AtomicBool,
         watch: &'a (dyn Fn(&Progress) + Sync),
     ) -> Shrinker<'a> {
         Shrinker {
-            finding,
+            findings,
             jobs: effort.jobs.max(1),
             max_attempts: effort.attempts,
             deadline: effort.time.and_then(|time| begun.checked_add(time)),
@@ -97,7 +97,7 @@ impl<'a> Shrinker<'a> {
         if run.verdict.valid != Validity::Invalid {
             return None;
         }
-        found_at(&self.finding, &run.verdict, &run.history)
+        self.findings.iter().filter_map(|finding| found_at(finding, &run.verdict, &run.history)).min()
     }
 
     /// The messages that faults dropped, delayed, duplicated or corrupted in a run.

@@ -113,7 +113,7 @@ fn a_fault_that_does_not_matter_is_left_out() {
     let (_, run) = &*FAILING;
     let finding = Finding::first(&run.verdict.checkers).unwrap();
     let never = AtomicBool::new(false);
-    let search = Shrinker::new(finding, &EFFORT, Instant::now(), &never, &|_| {});
+    let search = Shrinker::new(vec![finding], &EFFORT, Instant::now(), &never, &|_| {});
     let current = &*SHRUNK;
     // The same schedule with a slow disk that changes nothing.
     let target = Target::Nodes(vec![NodeId(2)]);
@@ -162,7 +162,7 @@ fn an_interrupted_search_returns_its_best_result() {
     let never = AtomicBool::new(false);
     let effort = Effort { time: Some(Duration::ZERO), ..EFFORT };
     let finding = Finding::first(&run.verdict.checkers).unwrap();
-    let search = Shrinker::new(finding, &effort, Instant::now(), &never, &|_| {});
+    let search = Shrinker::new(vec![finding], &effort, Instant::now(), &never, &|_| {});
     let whole = Schedule::of(plan, &run.history, &run.schedule);
     let current = passes::all(&search, &whole);
     assert_eq!((current.faults(), &current.ops), (whole.faults(), &whole.ops));
