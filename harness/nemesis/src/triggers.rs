@@ -7,8 +7,8 @@ use rashomon_core::{AnyProbe, Rng, SmallMap, SyncBegins};
 /// Maximum number of kinds of probe that are told apart, since a program may invent the names of its events.
 const MAX_PROBES: usize = 200;
 
-/// A kind of sync: the bit of the record type in [`SyncBegins::records`], and whether the node had already sent
-/// a message in the step that wrote the record.
+/// A kind of sync: the bit of the record type in [`SyncBegins::records`], and whether the node had already
+/// sent a message in the step that wrote the record.
 pub(crate) type SyncKind = (u64, bool);
 
 /// The kinds of a sync, one for each type of its records.

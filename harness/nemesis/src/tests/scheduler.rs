@@ -119,7 +119,7 @@ fn each_strategy_has_only_its_own_abilities() {
     assert_eq!(abilities(script), [""; 0]);
     assert_eq!(abilities(recording), ["new leaders"]);
     assert_eq!(abilities(random(vec![FaultKind::Kill], 1)), ["resumes"]);
-    assert_eq!(abilities(adaptive(FaultKind::Pause)), ["trials", "crash search", "new leaders"]);
+    assert_eq!(abilities(adaptive(FaultKind::Pause)), ["trials", "crash search", "new leaders", "syncs"]);
 }
 
 #[test]
