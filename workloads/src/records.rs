@@ -60,7 +60,7 @@ impl Records {
                 returns the `value` `null`.\n\n\
                 A record can also stand for a background job. While the job has not finished, the reply to \
                 `fetch` has the job's state as a string in `pending`. If a finished job has no value, the \
-                reply has `\"done\":true`. [Test a REST API](../guide/rest.md) maps these requests to HTTP.\n\n\
+                reply has `\"done\":true`. [A recipe](../recipes/rest-api.md) maps these requests to HTTP.\n\n\
                 No id may be given out twice, even after a crash. A record may be missing or pending for \
                 a while, but must never have another value. In the end, every acknowledged record must \
                 be found, and every job must have finished.",

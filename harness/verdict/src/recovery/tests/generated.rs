@@ -120,7 +120,7 @@ proptest! {
     }
 }
 
-/// Measures how often random errors pass the recovery check. `docs/reference/recovery.md` has the results.
+/// Measures how often random errors pass the recovery check. `contributing/verdict-table.md` has the results.
 #[test]
 fn random_errors() {
     let outcomes = |expected: u16, before: f64, after: f64| {
