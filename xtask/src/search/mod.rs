@@ -56,7 +56,7 @@ pub(crate) struct Arguments {
 enum Set {
     /// The seeded bugs of the reference systems, as simulated black boxes.
     Seeded,
-    /// The mistakes of the example Raft and Paxos, in real time.
+    /// The mistakes of the example Raft and Paxos. Their search begins in virtual time.
     Mistakes,
     /// The findings in real programs, in real time. The programs must be installed.
     Findings,

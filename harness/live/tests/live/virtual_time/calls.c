@@ -476,6 +476,10 @@ static void machine(void) {
     SHOW(sched_getaffinity(0, sizeof cores, &cores) == 0 && CPU_ISSET(sched_getcpu(), &cores));
     SHOW(syscall(SYS_sched_getaffinity, 0, 1, &cores));
     SHOW(socket(AF_INET, SOCK_STREAM | SOCK_CLOEXEC, 0) > 0);
+    SHOW(socket(AF_INET, SOCK_DGRAM, 0) > 0);
+    struct mmsghdr message = {.msg_hdr = {.msg_iov = &(struct iovec){numbers, 8}, .msg_iovlen = 1}};
+    SHOW(socketpair(AF_UNIX, SOCK_DGRAM, 0, ends));
+    SHOW(send(ends[0], numbers, 8, 0) + sendmsg(ends[0], &message.msg_hdr, 0) + sendmmsg(ends[0], &message, 1, 0));
     // A kernel may lack these, and callers must expect that.
     SHOW(syscall(SYS_rseq, NULL, 0, 0, 0) < 0);
     SHOW(syscall(SYS_io_uring_setup, 0, NULL) < 0);
@@ -516,6 +520,11 @@ static void serve(void) {
     SHOW(bind(socket(AF_INET, SOCK_STREAM, 0), (struct sockaddr *)&address, sizeof address));
 }
 
+static void send_datagram(void) {
+    struct sockaddr_in address = {.sin_family = AF_INET, .sin_addr = {htonl(INADDR_LOOPBACK)}};
+    SHOW(sendto(socket(AF_INET, SOCK_DGRAM, 0), "", 0, 0, (struct sockaddr *)&address, sizeof address));
+}
+
 static void call(void) {
     SHOW(creat("server", 0600));
     SHOW(connect(socket(AF_UNIX, SOCK_STREAM, 0), &(struct sockaddr){AF_UNIX, "server"}, sizeof(struct sockaddr)));
@@ -535,6 +544,7 @@ int main(int count, char **arguments) {
         {"timers", timers},   {"signals", signals}, {"processes", processes}, {"machine", machine},
         {"chances", chances}, {"spin", spin},       {"block", block},         {"serve", serve},
         {"call", call},       {"files", files},     {"readings", readings},   {"read-signals", read_signals},
+        {"datagram", send_datagram},
     };
     setvbuf(stdout, NULL, _IONBF, 0);
     for (size_t position = 0; count == 2 && position < sizeof groups / sizeof *groups; position++) {

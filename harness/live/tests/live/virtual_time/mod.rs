@@ -136,6 +136,7 @@ fn what_cannot_be_emulated_is_an_obstacle_with_its_cause() {
         ("spin", "a thread has computed for 3 s"),
         ("block", "a thread waits in real time, in system call 73"),
         ("serve", "it uses a socket"),
+        ("datagram", "it uses a socket"),
         ("call", "it uses a socket"),
         ("read-signals", "it uses `signalfd`"),
     ] {

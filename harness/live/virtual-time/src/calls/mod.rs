@@ -157,6 +157,9 @@ const TABLE: &[Entry] = &[
     entry(425, environment::io_uring_setup),
     entry(41, sockets::socket),
     entry(42, sockets::connect),
+    entry(44, sockets::sendto),
+    entry(46, sockets::sendmsg),
+    entry(307, sockets::sendmsg), // sendmmsg
     entry(49, sockets::bind),
     entry(50, sockets::bind), // listen
 ];

@@ -9,11 +9,8 @@ use crate::threads::Answer;
 const NETWORK: &str = "a socket";
 
 pub(super) fn socket(_: &mut Scheduler, call: Call) -> Begun {
-    let is_stream = call.int(1) & !(libc::SOCK_NONBLOCK | libc::SOCK_CLOEXEC) == libc::SOCK_STREAM;
     match call.int(0) {
-        // Such a socket could send without `connect`.
-        libc::AF_INET | libc::AF_INET6 if !is_stream => unsupported(NETWORK),
-        // Runtimes create sockets only to find out which families exist.
+        // Runtimes create sockets only to find out which families and interfaces exist.
         libc::AF_INET | libc::AF_INET6 | libc::AF_UNIX => Ok(Answer::Execute.into()),
         _ => Ok(Answer::Fail(Errno::AFNOSUPPORT).into()),
     }
@@ -31,6 +28,21 @@ pub(super) fn connect(_: &mut Scheduler, call: Call) -> Begun {
         return Ok(Answer::Fail(Errno::NOENT).into());
     }
     unsupported(NETWORK)
+}
+
+pub(super) fn sendto(_: &mut Scheduler, call: Call) -> Begun {
+    send(call.argument(4))
+}
+
+/// `sendmsg` and `sendmmsg`.
+pub(super) fn sendmsg(_: &mut Scheduler, call: Call) -> Begun {
+    let [receiver] = call.read_words(call.argument(1))?;
+    send(receiver)
+}
+
+/// A datagram with the address of a receiver needs no connection.
+fn send(receiver: u64) -> Begun {
+    if receiver == 0 { Ok(Answer::Pass.into()) } else { unsupported(NETWORK) }
 }
 
 pub(super) fn bind(_: &mut Scheduler, _: Call) -> Begun {
