@@ -158,7 +158,7 @@ const TABLE: &[Entry] = &[
     entry(41, sockets::socket),
     entry(42, sockets::connect),
     entry(44, sockets::sendto),
-    entry(46, sockets::sendmsg),
+    entry(46, sockets::sendmsg).only_if(NO_STANDARD_STREAM),
     entry(307, sockets::sendmsg), // sendmmsg
     entry(49, sockets::bind),
     entry(50, sockets::bind), // listen

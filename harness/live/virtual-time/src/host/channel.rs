@@ -3,7 +3,7 @@
 use std::ffi::OsString;
 use std::io::{self, IoSlice, IoSliceMut};
 use std::mem::MaybeUninit;
-use std::os::fd::{BorrowedFd, OwnedFd};
+use std::os::fd::{AsFd, BorrowedFd, OwnedFd};
 use std::path::PathBuf;
 
 use rustix::io::retry_on_intr;
@@ -41,9 +41,9 @@ pub(super) type Reply = Result<i32, String>;
 
 /// A socket of the type `SEQPACKET`.
 #[derive(Debug)]
-pub(super) struct Channel(pub(super) OwnedFd);
+pub(super) struct Channel<Socket = OwnedFd>(pub(super) Socket);
 
-impl Channel {
+impl<Socket: AsFd> Channel<Socket> {
     pub(super) fn send(&self, message: &impl Serialize, descriptors: &[BorrowedFd<'_>]) -> io::Result<()> {
         let bytes = serde_json::to_vec(message)?;
         let mut space = [MaybeUninit::uninit(); ANCILLARY];

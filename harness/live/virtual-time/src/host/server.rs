@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::ffi::CString;
 use std::fs::{self, File, Permissions};
-use std::io;
+use std::io::{self, Stdin};
 use std::os::fd::{AsFd, OwnedFd};
 use std::os::unix::fs::{MetadataExt, PermissionsExt};
 use std::os::unix::process::CommandExt;
@@ -22,7 +22,9 @@ use crate::calls;
 
 /// Carries out the orders that arrive on standard input, until the harness closes it or ends.
 pub fn serve() -> io::Result<()> {
-    let channel = Channel(io::stdin().as_fd().try_clone_to_owned()?);
+    // A filter lets messages on this descriptor pass, so it can be handed over before anyone answers its
+    // calls.
+    let channel = Channel(io::stdin());
     let init = enter_namespaces()
         .and_then(|access| run_in_child(|| report(&channel, take_orders(&channel, access))));
     if report(&channel, init.map(drop)) == 0 {
@@ -32,7 +34,7 @@ pub fn serve() -> io::Result<()> {
 }
 
 /// Passes an error on to the harness, and returns an exit status.
-fn report(channel: &Channel, result: io::Result<()>) -> i32 {
+fn report(channel: &Channel<Stdin>, result: io::Result<()>) -> i32 {
     let Err(error) = result else { return 0 };
     // This fails only if the harness has ended.
     let _ = channel.send(&Reply::Err(error.to_string()), &[]);
@@ -101,7 +103,7 @@ fn show_one_core() -> io::Result<()> {
     Ok(())
 }
 
-fn take_orders(channel: &Channel, access: Access) -> io::Result<()> {
+fn take_orders(channel: &Channel<Stdin>, access: Access) -> io::Result<()> {
     mount_folders(access)?;
     show_one_core()?;
     channel.send(&Reply::Ok(0), &[File::open(FOLDER)?.as_fd()])?;
@@ -126,7 +128,7 @@ fn take_orders(channel: &Channel, access: Access) -> io::Result<()> {
 }
 
 /// Hands this process over to the harness, and executes the program. An error comes before the reply.
-fn execute(channel: &Channel, launch: Launch, streams: Vec<OwnedFd>) -> io::Result<()> {
+fn execute(channel: &Channel<Stdin>, launch: Launch, streams: Vec<OwnedFd>) -> io::Result<()> {
     let [input, output, errors] = streams.try_into().map_err(|_| io::Error::other("a stream is missing"))?;
     let mut command = Command::new(&launch.program);
     command.args(launch.arguments).stdin(input).stdout(output).stderr(errors);
