@@ -14,8 +14,15 @@ use syn::{Attribute, Fields, GenericArgument, Meta, PathArguments, Type};
 use super::files;
 
 /// The crates that define stored types.
-const CRATES: [&str; 6] =
-    ["harness/core", "harness/plan", "harness/live/sandbox", "harness/sim", "harness/verdict", "results"];
+const CRATES: [&str; 7] = [
+    "harness/core",
+    "harness/nemesis",
+    "harness/plan",
+    "harness/live/sandbox",
+    "harness/sim",
+    "harness/verdict",
+    "results",
+];
 
 /// The stored types that neither have a field `version`, nor are part of a type that has one. Each comes with
 /// its place.
