@@ -5,7 +5,7 @@ use std::ffi::CString;
 use std::fs::{self, File, Permissions};
 use std::io::{self, Stdin};
 use std::os::fd::{AsFd, OwnedFd};
-use std::os::unix::fs::{MetadataExt, PermissionsExt};
+use std::os::unix::fs::PermissionsExt;
 use std::os::unix::process::CommandExt;
 use std::path::Path;
 use std::process::Command;
@@ -19,6 +19,9 @@ use rustix::process::{WaitOptions, setsid, wait};
 use super::channel::{Channel, Launch, Order, Reply};
 use super::{FOLDER, MAX_DATA};
 use crate::calls;
+
+/// At its start, Java reads what all its other processes have left here. That changes when its compiler runs.
+const JAVA_STATISTICS: &str = "/tmp/hsperfdata_root";
 
 /// Carries out the orders that arrive on standard input, until the harness closes it or ends.
 pub fn serve() -> io::Result<()> {
@@ -78,7 +81,6 @@ fn cover_tmp(access: Access) -> io::Result<()> {
         for entry in fs::read_dir("/tmp")?.flatten() {
             if let Ok(status) = entry.metadata()
                 && status.is_dir()
-                && status.mode() & 0o002 != 0
             {
                 let copy = Path::new(&upper).join(entry.file_name());
                 fs::create_dir(&copy)?;
@@ -88,7 +90,16 @@ fn cover_tmp(access: Access) -> io::Result<()> {
     }
     let options = CString::new(options)?;
     // Where the kernel refuses this, runs share /tmp, as they do in real time.
-    let _ = mount("overlay", "/tmp", "overlay", MountFlags::empty(), Some(options.as_c_str()));
+    if mount("overlay", "/tmp", "overlay", MountFlags::empty(), Some(options.as_c_str())).is_ok() {
+        fs::create_dir_all(JAVA_STATISTICS)?;
+        mount(
+            "tmpfs",
+            JAVA_STATISTICS,
+            "tmpfs",
+            MountFlags::NOSUID | MountFlags::NODEV,
+            c"mode=755,size=16m",
+        )?;
+    }
     Ok(())
 }
 
