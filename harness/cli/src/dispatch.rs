@@ -25,7 +25,9 @@ use crate::{Extensions, commands, kubernetes, output};
 /// }
 /// ```
 pub fn main_with(extensions: Extensions) -> ExitCode {
-    if let Some(subprocess) = Subprocess::requested() {
+    let subprocess = Subprocess::requested();
+    // A guest runs a plan, and so needs all that a command needs.
+    if let Some(subprocess) = subprocess.clone().filter(|subprocess| *subprocess != Subprocess::Guest) {
         let run = || {
             rashomon_live::run_subprocess(&subprocess)
                 .map_or_else(|error| fail(Exit::Harness, &error), |()| Exit::Valid)
@@ -38,6 +40,11 @@ pub fn main_with(extensions: Extensions) -> ExitCode {
     rashomon_results::store::set_redactor(rashomon_user_text::secrets::redact_file);
     if let Err(error) = rashomon_plan::registry::extend(with_builtin(extensions)) {
         return fail(Exit::Usage, &error).into();
+    }
+    if subprocess.is_some() {
+        return rashomon_run::serve_as_guest()
+            .map_or_else(|error| fail(Exit::Harness, &error), |()| Exit::Valid)
+            .into();
     }
     let exit = match Arguments::read() {
         Ok(arguments) => {

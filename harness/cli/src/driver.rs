@@ -52,7 +52,7 @@ impl Driver {
         }
         for plan in &plans {
             if plan.system.kind.is_program() && environment == Environment::Simulation {
-                rashomon_live::check_virtual_time().map_err(|reason| {
+                rashomon_run::check_simulation(plan).map_err(|reason| {
                     CommandError::usage(&format!("programs cannot be simulated on this machine: {reason}"))
                 })?;
             } else if plan.system.kind.is_program() && !plan.is_exclusive() {

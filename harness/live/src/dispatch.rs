@@ -18,6 +18,7 @@ pub fn run_subprocess(subprocess: &Subprocess) -> Result<(), SubprocessError> {
         Subprocess::Agent => agent::serve().map_err(doing("injecting faults"))?,
         Subprocess::Standby => agent::stand_by().map_err(doing("waiting for agents"))?,
         Subprocess::VirtualTime => rashomon_virtual_time::serve().map_err(doing("starting programs"))?,
+        Subprocess::Guest => return Err(SubprocessError::Config("this program runs no plans".to_owned())),
     }
     Ok(())
 }

@@ -10,7 +10,8 @@
 //! terms that they share. The small ones are the modules of this crate that come after `world`. The rest of
 //! the harness reaches the parts only through this crate.
 //!
-//! [`SimulatedProgram`] uses some of the same parts to run a program in the simulated world.
+//! [`SimulatedProgram`] uses some of the same parts to run a program in the simulated world. In a [`Guest`], the
+//! whole live world runs in virtual time.
 
 #![forbid(unsafe_code)]
 
@@ -32,7 +33,7 @@ mod dispatch;
 mod testing;
 
 pub use dispatch::run_subprocess;
-pub use simulated::SimulatedProgram;
+pub use simulated::{Guest, GuestError, SimulatedProgram};
 pub use statistics::Statistics;
 pub use world::LiveWorld;
 
@@ -45,7 +46,7 @@ pub use rashomon_process::control::NodeCounters;
 pub use rashomon_process::privileges::{Access, acquire as acquire_tun};
 pub use rashomon_process::subprocess::Subprocess;
 pub use rashomon_process::trace::Tracer;
-pub use rashomon_process::{Unsupported, logging};
+pub use rashomon_process::{Unsupported, doing, logging};
 pub use rashomon_remote::kubectl;
 pub use rashomon_remote::pods::{PodLease, set_agent_image, survey_pods};
 pub use rashomon_sandbox::assertions::{FalseAssertion, SdkFindings};

@@ -49,6 +49,8 @@ pub(crate) struct Capabilities {
     pub refusals: Option<SmallMap<FaultKind, String>>,
     /// Whether the nodes are processes in virtual time.
     pub simulates_program: bool,
+    /// Whether these have no supervisors, and so only the faults of links, clocks and whole processes.
+    lacks_supervisors: bool,
     pub environment: Environment,
     pub machine: Machine,
     /// See [`Measure::experiment`](crate::Measure::experiment).
@@ -73,6 +75,7 @@ impl Capabilities {
             crash_points: Err(Cow::Borrowed("only the disk of a program has them")),
             refusals: None,
             simulates_program: false,
+            lacks_supervisors: false,
             environment: Environment::Simulation,
             machine: Machine::default(),
             is_experiment: false,
@@ -89,8 +92,18 @@ impl Capabilities {
         disk: Option<DiskKind>,
     ) -> Capabilities {
         let mut world = Capabilities { environment, machine, ..Capabilities::simulation() };
-        if environment == Environment::Simulation && system.conventions().uses_pipes {
-            return Capabilities { simulates_program: true, crash_points: Err(REAL_TIME.into()), ..world };
+        if environment == Environment::Simulation && system.kind.is_program() {
+            let missing = || Err(REAL_TIME.into());
+            return Capabilities {
+                power: missing(),
+                space: missing(),
+                disks: missing(),
+                threads: missing(),
+                crash_points: missing(),
+                simulates_program: true,
+                lacks_supervisors: system.conventions().uses_pipes,
+                ..world
+            };
         }
         if environment != Environment::Processes {
             return world;
@@ -134,7 +147,7 @@ impl Capabilities {
         }
         let is_of_process =
             matches!(kind, FaultKind::Kill | FaultKind::Restart | FaultKind::Pause | FaultKind::Clock);
-        if self.simulates_program && !is_of_process && !kind.is_link() {
+        if self.lacks_supervisors && !is_of_process && !kind.is_link() {
             return Err(REAL_TIME.to_owned());
         }
         let support = match kind.spec().needs {

@@ -1,6 +1,6 @@
 //! Where the nodes of an external program run, and which clock measures a command.
 //!
-//! Commands always use this machine. Our own tests replace it with a [`VirtualHost`], whose model programs
+//! Commands use this machine, in real time or as a guest. Our own tests replace it with a [`VirtualHost`], whose model programs
 //! run in virtual time. Budgets, control runs, fresh clusters and verdicts use the same code on both.
 
 use std::fmt::Debug;
@@ -27,6 +27,9 @@ pub enum Host {
     /// This machine, with real processes in real time.
     #[default]
     Real,
+    /// This process is a guest: its real processes run in virtual time. Its runs store no report, and have no
+    /// disks of their own.
+    Guest,
     /// A simulated machine. Its runs store all facts and their verdict, but no log and no report.
     Virtual(Arc<dyn VirtualHost>),
 }
@@ -36,10 +39,14 @@ impl Host {
         matches!(self, Host::Real)
     }
 
+    pub(crate) fn has_processes(&self) -> bool {
+        !matches!(self, Host::Virtual(_))
+    }
+
     /// A stopwatch that starts now.
     pub(crate) fn stopwatch(&self) -> Stopwatch {
         match self {
-            Host::Real => Stopwatch::Real(Instant::now()),
+            Host::Real | Host::Guest => Stopwatch::Real(Instant::now()),
             Host::Virtual(host) => Stopwatch::Virtual(Arc::clone(host), host.now()),
         }
     }

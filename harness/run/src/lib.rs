@@ -27,7 +27,7 @@ mod cases;
 
 pub use budget::TimeBudget;
 #[cfg(feature = "live")]
-pub use execute::processes::{LOCAL_MACHINE, live, read_program, shell};
+pub use execute::processes::{LOCAL_MACHINE, check_simulation, live, read_program, serve_as_guest, shell};
 pub use execute::{
     Finished, FinishedRun, RunError, RunWorld, ScriptedRun, Settings, SimulatedRun, Source, Transcript,
     before_stuck_exit, in_memory, in_world, in_wrapped_simulation, info, no_first_start_crash, not_run,

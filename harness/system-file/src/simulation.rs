@@ -1,14 +1,15 @@
 //! Which programs can run in virtual time, as far as their system file says.
 
 use super::definition::Program;
-use super::file::launch::{Launch, Restart};
+use super::file::launch::{Launch, ProcessSpec, Restart};
 use super::file::roles::Role;
 
 impl Program {
     /// Why the program cannot be simulated, or `None` if its file has nothing against that.
     pub fn simulation_obstacle(&self) -> Option<String> {
         if self.client.maelstrom().is_none() {
-            return Some("it does not speak Maelstrom's protocol".to_owned());
+            let key = self.roles.iter().find_map(|role| process_of(role).err())?;
+            return Some(format!("only real time has the {key} of its system file"));
         }
         let own = [
             ("`setup`", !self.setup.is_empty()),
@@ -21,12 +22,21 @@ impl Program {
     }
 }
 
+/// The command of a role, or else the key that says where its nodes come from.
+fn process_of(role: &Role) -> Result<&ProcessSpec, &'static str> {
+    match &role.launch {
+        Launch::Command(process) => Ok(process),
+        Launch::Image(..) => Err("`image`"),
+        Launch::Hosts(..) => Err("`hosts`"),
+        Launch::Pods(_) => Err("`pods`"),
+    }
+}
+
+/// A key that a program for Maelstrom cannot have in virtual time.
 fn key_of_real_time(role: &Role) -> Option<&'static str> {
-    let process = match &role.launch {
-        Launch::Command(process) => process,
-        Launch::Image(..) => return Some("`image`"),
-        Launch::Hosts(..) => return Some("`hosts`"),
-        Launch::Pods(_) => return Some("`pods`"),
+    let process = match process_of(role) {
+        Ok(process) => process,
+        Err(key) => return Some(key),
     };
     first_used(&[
         ("`once`", process.runs_once),

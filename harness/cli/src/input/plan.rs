@@ -52,8 +52,10 @@ pub(crate) fn read(
     let simulated_program =
         system.filter(|_| is_program && environment == Environment::Simulation).map(str::to_owned);
     // Reading such a program could need an image or a cluster.
-    if let Some(name) = simulated_program.as_deref().filter(|name| registry::is_server(name)) {
-        return Err(cannot_simulate(name, "it does not speak Maelstrom's protocol"));
+    if let Some(name) =
+        simulated_program.as_deref().filter(|name| registry::is_compose(registry::split_variant(name).0))
+    {
+        return Err(cannot_simulate(name, "only real time has Compose projects"));
     }
     for text in &arguments.set {
         let (name, value) =
@@ -88,18 +90,8 @@ pub(crate) fn read(
     Ok(request.with_system(system).in_mode(mode).on(environment, LOCAL_MACHINE))
 }
 
-/// The error for a program that cannot be simulated. It names the reference system that is a model of it.
 fn cannot_simulate(program: &str, reason: &str) -> PlanError {
-    let name = program.split(':').next().unwrap_or(program);
-    let model = match name {
-        "etcd" => Some("raft"),
-        "zookeeper" => Some("zab"),
-        "nats" => Some("queue"),
-        "haproxy" | "nginx" => Some("load_balancer"),
-        _ => name.strip_prefix("real-").filter(|model| registry::system(model).is_ok()),
-    };
-    let advice = model.map_or_default(|model| format!("; did you mean `{model}`, which is a model of it?"));
-    PlanError::of_flags(format!("{program} cannot be simulated: {reason}{advice}"))
+    PlanError::of_flags(format!("{program} cannot be simulated: {reason}"))
 }
 
 /// Loads the system that the flags or the plan file name, if it is an external program. Returns `None`

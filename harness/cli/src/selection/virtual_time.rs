@@ -1,12 +1,14 @@
-//! The first part of a search of a program for Maelstrom, which runs in virtual time.
+//! The first part of a search of a program, which runs in virtual time.
 //!
 //! It never makes a search fail by itself. If the program cannot be simulated, real time gets the rest.
 
-use std::sync::atomic::Ordering;
-use std::time::Duration;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::{Duration, Instant};
 
+use rashomon_core::Time;
 use rashomon_plan::{Environment, Mode, Plan, Request};
 use rashomon_results::{Case, Note, NoteKind, RunInfo, Shard, Status};
+use rashomon_run::progress::{Event, NoObserver, Observer};
 use rashomon_run::{FinishedRun, RunError, Settings, TimeBudget};
 use rashomon_search::sweep::{SeedResults, SeedRun, Stop, Sweep, SweepOutcome, Turn};
 
@@ -17,6 +19,9 @@ use crate::input::plan;
 
 /// The shares of the budget for virtual time. The first counts that leaves enough for a run in real time.
 const SHARES: [f64; 3] = [2.0 / 3.0, 1.0 / 2.0, 1.0 / 3.0];
+
+/// How far a run of servers may fall behind real time, as it does while they start.
+const MAX_LAG: Duration = Duration::from_secs(5);
 
 /// What virtual time has found.
 #[derive(Default)]
@@ -49,9 +54,7 @@ impl Member {
         log: &(dyn Fn(&str) + Sync),
     ) -> Simulated {
         // A user who counts the seeds asks for these runs. Measured times need real time.
-        if !self.first.system.conventions().uses_pipes
-            || self.seeds.count.is_some()
-            || self.first.measure.is_some()
+        if !self.first.system.kind.is_program() || self.seeds.count.is_some() || self.first.measure.is_some()
         {
             return Simulated::default();
         }
@@ -73,11 +76,14 @@ impl Member {
 
     /// The request for simulations, and their time. An error says why there are none.
     fn prepare_simulation(&self, driver: &Driver) -> Result<(Request, Duration), String> {
-        rashomon_live::check_virtual_time()
-            .map_err(|reason| format!("this machine has no virtual time: {reason}"))?;
+        if !driver.shared.use_known && !self.first.system.declared.known.is_empty() {
+            return Err("a simulation cannot ignore the [[known]] entries".to_owned());
+        }
         let request = plan::read(&self.flags, None, Environment::Simulation, Mode::Sweep);
         let request = request.and_then(|request| request.resolve(self.seeds.first).map(|_| request));
         let request = request.map_err(|error| error.to_string())?;
+        rashomon_run::check_simulation(&self.first)
+            .map_err(|reason| format!("this machine has no virtual time: {reason}"))?;
         let left = driver.shared.budget.left().unwrap_or_default();
         let leaves_enough =
             |time: &Duration| TimeBudget::start(left.saturating_sub(*time)).check_run(&self.first).is_ok();
@@ -94,6 +100,7 @@ impl Member {
         log: &(dyn Fn(&str) + Sync),
     ) -> (Simulated, Option<String>) {
         let (mut results, mut obstacle) = (SeedResults::default(), None);
+        let is_slow = AtomicBool::new(false);
         let mut sweeps = driver.with_alarm(|is_late| {
             let begin = |_| (!is_late.load(Ordering::Relaxed)).then_some(());
             let execute = |turn: Turn, ()| {
@@ -102,7 +109,10 @@ impl Member {
                 let command = plan::command("sim", &plan, &self.flags)
                     .with_each("--seeds", self.flags.plan.as_ref().map(|_| 1));
                 let settings = driver.settings(&plan, &command);
-                SeedRun::unless(is_late, &driver.shared.budget, plan, settings, false)
+                let is_server = !plan.system.conventions().uses_pipes;
+                let mut pace = Pace { begun: Instant::now(), is_slow: &is_slow, is_late };
+                let observer = if is_server { &mut pace as _ } else { &mut NoObserver as _ };
+                SeedRun::unless(is_late, &driver.shared.budget, plan, settings, false, observer)
             };
             let record = |_, sweep: &mut Sweep, run: Option<SeedRun>| {
                 let Some(run) = run.filter(|run| !run.case.vacuous) else { return };
@@ -125,7 +135,26 @@ impl Member {
         let keep =
             |plan: &Plan, settings: &Settings, run| shrink_and_keep(false, plan, run, settings, driver);
         let outcome = results.conclude(sweep, RunInfo::default(), Shard::WHOLE, true, &keep);
-        (Simulated::of(outcome, is_over), obstacle)
+        let slowness =
+            is_slow.into_inner().then(|| "virtual time is slower than real time for it".to_owned());
+        (Simulated::of(outcome, is_over), obstacle.or(slowness))
+    }
+}
+
+/// Ends the simulations if a run of servers falls behind real time.
+struct Pace<'a> {
+    begun: Instant,
+    is_slow: &'a AtomicBool,
+    is_late: &'a AtomicBool,
+}
+
+impl Observer for Pace<'_> {
+    fn event(&mut self, event: &Event<'_>) {
+        if matches!(event, Event::Tick(now) if self.begun.elapsed() > now.since(Time::ZERO) + MAX_LAG)
+            && !self.is_late.swap(true, Ordering::Relaxed)
+        {
+            self.is_slow.store(true, Ordering::Relaxed);
+        }
     }
 }
 

@@ -250,6 +250,9 @@ pub enum WorldError {
     /// A fault is still active after it was healed.
     #[error("not healed: {0}")]
     NotHealed(String),
+    /// A program does something that virtual time cannot follow. That says nothing about its correctness.
+    #[error("it cannot be simulated: {0}")]
+    NotSimulated(String),
     /// The world lacks a capability. The text names the action that the capability allows.
     #[error("this kind of run cannot {0}")]
     Unsupported(&'static str),

@@ -21,6 +21,7 @@ pub mod refusals;
 pub mod tun;
 
 pub mod foreign_memory;
+pub mod guest;
 pub mod ptrace;
 pub mod read_only;
 pub mod seccomp;

@@ -29,6 +29,11 @@ pub fn enter_machine() -> io::Result<()> {
     keep_mounts_private()
 }
 
+/// Gives the calling thread a network without any connection to the outside.
+pub fn own_network() -> io::Result<()> {
+    unshare(UnshareFlags::NEWNET)
+}
+
 /// Gives the calling thread a private mount namespace.
 pub fn own_mounts() -> io::Result<()> {
     unshare(UnshareFlags::NEWNS)?;

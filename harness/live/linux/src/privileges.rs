@@ -4,6 +4,7 @@ use std::io;
 use std::os::unix::process::CommandExt;
 use std::process::Command;
 
+use rustix::fs::{Mode, OFlags, open};
 use rustix::process::{Gid, Uid, geteuid};
 use rustix::thread::{
     self, CapabilitiesSecureBits, CapabilitySet, CapabilitySets, capabilities,
@@ -64,6 +65,29 @@ pub fn change_user(command: &mut Command, uid: u32, gid: u32, reads_all: bool) {
     // allocate nothing.
     unsafe {
         command.pre_exec(change);
+    }
+}
+
+/// Makes a command run under these ids in a user namespace, where they stand for those of root. This is for a
+/// root that has no other ids.
+pub fn pose_as_user(command: &mut Command, uid: u32, gid: u32) {
+    let files = [
+        (c"/proc/self/setgroups", "deny".to_owned()),
+        (c"/proc/self/uid_map", format!("{uid} 0 1")),
+        (c"/proc/self/gid_map", format!("{gid} 0 1")),
+    ];
+    let pose = move || {
+        crate::namespace::new_user_namespace()?;
+        for (path, text) in &files {
+            rustix::io::write(open(*path, OFlags::WRONLY, Mode::empty())?, text.as_bytes())?;
+        }
+        Ok(())
+    };
+    #[expect(unsafe_code, reason = "only a process with one thread can enter a user namespace")]
+    // SAFETY: Between fork and exec only system calls are allowed. These functions make one each, and
+    // allocate nothing.
+    unsafe {
+        command.pre_exec(pose);
     }
 }
 

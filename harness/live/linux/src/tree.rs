@@ -12,6 +12,8 @@ use std::time::{Duration, Instant};
 use rustix::io::Errno;
 use rustix::process::{Pid, PidfdFlags, Signal, kill_process, pidfd_open, pidfd_send_signal};
 
+use crate::guest;
+
 /// How long a signal may take to reach every process.
 const TIMEOUT: Duration = Duration::from_secs(5);
 /// The pause before the processes are listed again.
@@ -67,8 +69,13 @@ impl Entry {
 
     /// Whether the process cannot run. This includes a parent that waits in `vfork` for a stopped child: that
     /// parent never reaches the stopped state, but does not run either.
+    ///
+    /// In virtual time, a stop takes effect at once, and the kernel does not learn of it.
     fn is_stopped(self) -> bool {
-        matches!(self.state, 'T' | 't') || self.has_ended() || self.state == 'D' && self.has_stopped_child
+        matches!(self.state, 'T' | 't')
+            || self.has_ended()
+            || self.state == 'D' && self.has_stopped_child
+            || guest::is_active()
     }
 }
 
@@ -179,14 +186,15 @@ pub fn kill(root: i32) -> io::Result<()> {
 /// Kills one random process below `root`, and returns its name. The first child of `root` is chosen only if
 /// there is no other process.
 ///
-/// The probability of each process is its share of the resident memory. `draw` returns a random number below
-/// its argument.
+/// The probability of each process is its share of the resident memory. In virtual time all are equally
+/// likely, since that memory differs between runs. `draw` returns a random number below its argument.
 pub fn kill_one(root: i32, draw: impl FnOnce(u64) -> u64) -> io::Result<Option<String>> {
     let read =
         |pid: i32, file: &str| std::fs::read_to_string(format!("/proc/{pid}/{file}")).unwrap_or_default();
     let (all, mut total, mut shares) = (below(&[root])?, 0, Vec::new());
     for (pid, entry) in &all[usize::from(all.len() > 1)..] {
-        total += read(*pid, "statm").split(' ').nth(1).and_then(|pages| pages.parse().ok()).unwrap_or(0) + 1;
+        let pages = read(*pid, "statm").split(' ').nth(1).and_then(|pages| pages.parse().ok());
+        total += pages.filter(|_| !guest::is_active()).unwrap_or(0) + 1;
         shares.push((total, *pid, entry.parent));
     }
     let drawn = draw(total.max(1));
@@ -248,7 +256,7 @@ pub fn freeze(roots: &[i32]) -> io::Result<()> {
                 is_frozen &= !is_new && !matches!(thread.state, 'R' | 'S');
             }
         }
-        if is_frozen {
+        if is_frozen || guest::is_active() {
             return Ok(());
         }
         if start.elapsed() > TIMEOUT {

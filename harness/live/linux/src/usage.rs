@@ -5,7 +5,7 @@ use std::time::Duration;
 use procfs_core::process::{Io, Schedstat, SmapsRollup, Stat, Status};
 use procfs_core::{FromRead, Meminfo};
 
-use crate::tree;
+use crate::{guest, tree};
 
 /// The unit of times in `/proc`, in nanoseconds.
 const TICK: u64 = 10_000_000;
@@ -17,12 +17,15 @@ pub fn cpu_time_below(pids: &[i32]) -> Duration {
     )
 }
 
-/// The CPU time of a process and of its children that have ended, in nanoseconds.
+/// The CPU time of a process and of its children that have ended, in nanoseconds. Virtual time has none.
 #[expect(
     unsafe_code,
     reason = "rustix cannot read the CPU clock of another process, and ticks are too coarse"
 )]
 pub fn cpu_time(pid: i32) -> Option<u64> {
+    if guest::is_active() {
+        return None;
+    }
     let (mut clock, mut own) = (0, libc::timespec { tv_sec: 0, tv_nsec: 0 });
     // SAFETY: each call writes only to the local variable that it is given.
     let is_read = unsafe {

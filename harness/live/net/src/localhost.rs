@@ -9,6 +9,7 @@ use std::{fs, io};
 use rashomon_core::{Link, NodeId, SmallMap, SmallSet};
 use rashomon_linux::refusals::Refusals;
 use rashomon_linux::{nftables, tun};
+use rashomon_process::guest::{self, Request};
 use rashomon_process::logging::OrLog;
 use rashomon_process::machine::Machine;
 use rashomon_system_file::{NodeContext, SharedPorts, shared_ports};
@@ -75,8 +76,11 @@ impl Localhosts {
                     Err(error) => localhosts.error = Some(error.to_string()),
                 }
             }
-            let refusals = machine.run(Refusals::observe);
-            refusals.map(|refusals| localhost.refusals = Some(refusals)).or_log("observing localhost");
+            // In virtual time, the kernel sees no connection.
+            if !guest::is_active() {
+                let refusals = machine.run(Refusals::observe);
+                refusals.map(|refusals| localhost.refusals = Some(refusals)).or_log("observing localhost");
+            }
             localhosts.machines.insert(node, localhost);
         }
         localhosts
@@ -160,6 +164,10 @@ impl Localhosts {
 
 fn share(machine: &Machine, address: Ipv4Addr, ports: SharedPorts) -> io::Result<()> {
     machine.run(move || {
+        if guest::is_active() {
+            let (own, remote) = (ports.own.to_vec(), ports.remote.to_vec());
+            return Request::SharePorts { own, remote }.send().map(drop);
+        }
         nftables::share_localhost(address, &ports.own, &ports.remote)?;
         tun::limit_loopback()?;
         let set = |name: &str, value: &str| fs::write(format!("/proc/sys/net/{name}"), value);

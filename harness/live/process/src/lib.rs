@@ -32,6 +32,7 @@ pub mod sockets;
 pub mod config;
 pub mod control;
 pub mod frame;
+pub mod guest;
 pub mod subprocess;
 
 pub mod lifecycle;

@@ -1,13 +1,15 @@
 //! The listening sockets that `/proc` shows.
 
 use std::collections::BTreeSet;
-use std::fs;
+use std::fs::{self, File};
 use std::io;
 use std::path::{Path, PathBuf};
 
 use procfs_core::net::{TcpNetEntries, TcpNetEntry, TcpState};
 use procfs_core::{ExplicitSystemInfo, FromReadSI};
 use rashomon_linux::tree;
+
+use crate::guest::{self, Request};
 
 /// The parser of socket tables uses only the byte order.
 pub const SYSTEM: ExplicitSystemInfo = ExplicitSystemInfo {
@@ -50,7 +52,13 @@ fn listens(pid: i32) -> io::Result<bool> {
 
 /// The listening TCP sockets in the network of the process or thread that has this folder in `/proc`.
 fn listeners(folder: &str) -> Vec<TcpNetEntry> {
-    let table = |name| TcpNetEntries::from_file(format!("{folder}/net/{name}"), &SYSTEM).ok();
-    let sockets = ["tcp", "tcp6"].into_iter().filter_map(table).flat_map(|table| table.0);
+    let open = |name| File::open(format!("{folder}/net/{name}"));
+    let files = if guest::is_active() {
+        vec![guest::network_namespace(folder).and_then(|namespace| Request::TcpTable(namespace).open())]
+    } else {
+        vec![open("tcp"), open("tcp6")]
+    };
+    let tables = files.into_iter().flatten().flat_map(|file| TcpNetEntries::from_read(file, &SYSTEM));
+    let sockets = tables.flat_map(|table| table.0);
     sockets.filter(|socket| socket.state == TcpState::Listen).collect()
 }

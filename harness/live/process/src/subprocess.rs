@@ -37,6 +37,8 @@ pub enum Subprocess {
     Standby,
     /// Starts the programs of a run in virtual time, in namespaces that end with it.
     VirtualTime,
+    /// The harness of a live run that takes place in virtual time.
+    Guest,
 }
 
 impl Subprocess {
@@ -59,6 +61,7 @@ impl Subprocess {
             Subprocess::Agent => ("agent", None),
             Subprocess::Standby => ("standby", None),
             Subprocess::VirtualTime => ("virtual-time", None),
+            Subprocess::Guest => ("guest", None),
         };
         [KEYWORD.into(), name.into()].into_iter().chain(path.map(OsString::from)).collect()
     }
@@ -77,6 +80,7 @@ impl Subprocess {
             ("agent", None) => Subprocess::Agent,
             ("standby", None) => Subprocess::Standby,
             ("virtual-time", None) => Subprocess::VirtualTime,
+            ("guest", None) => Subprocess::Guest,
             _ => return None,
         })
     }
@@ -125,6 +129,7 @@ mod tests {
             Subprocess::Agent,
             Subprocess::Standby,
             Subprocess::VirtualTime,
+            Subprocess::Guest,
         ] {
             assert_eq!(Subprocess::parse(kind.clone().arguments().into_iter()), Some(kind));
         }

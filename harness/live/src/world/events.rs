@@ -6,6 +6,7 @@ use rashomon_backends::{Change, Node, NodeBackend, POLL, Situation, StartRule};
 use rashomon_core::{AnyProbe, Event, NodeId, Outcome, ProbeKind, ProbeRecord, Time, TraceEvent, World};
 use rashomon_process::clock::Clock;
 use rashomon_process::control::{Order, Report};
+use rashomon_process::guest;
 use rashomon_process::logging::OrLog;
 use rashomon_process::notice::{Notice, OutputLine};
 use tokio::sync::mpsc::Receiver;
@@ -230,7 +231,8 @@ async fn next_notice(notices: &mut Receiver<Notice>, clock: Clock, until: Time) 
             return Some(notice);
         }
         let remaining = until.since(clock.now());
-        if remaining > BUSY_WAIT {
+        // Spinning costs as much real time in virtual time, where every other wait is free.
+        if remaining > BUSY_WAIT || guest::is_active() && !remaining.is_zero() {
             return timeout(remaining, notices.recv()).await.ok().flatten();
         }
         yield_now().await;

@@ -3,17 +3,15 @@
 //! Usually the one running thread soon makes its next parked call. If it does not, `/proc` shows whether it
 //! has ended, sleeps in the kernel, or computes. How long that takes never affects the virtual time.
 
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use rashomon_linux::seccomp::{Observation, PendingCall};
-use rashomon_linux::{foreign_memory, tree};
-use rustix::event::{PollFd, PollFlags, Timespec, poll};
-use rustix::io::{Errno, retry_on_intr};
-use rustix::process::{Pid, PidfdFlags, getpriority_pgrp, pidfd_open};
+use rashomon_linux::tree;
 
 use crate::calls::{Call, FORKS, WRITES};
+use crate::processes::has_memory;
 use crate::scheduler::MAX_REAL_TIME;
-use crate::threads::{Process, State, Thread};
+use crate::threads::{State, Thread};
 use crate::{Obstacle, Scheduler, Streams, inspect};
 
 /// The time between two looks at a thread that makes no call. A timeout before the next tick of the kernel
@@ -51,11 +49,11 @@ struct Looks {
 impl Scheduler {
     /// Waits until every thread is parked or sleeps in the kernel, and lets new signals take effect.
     pub(crate) fn settle(&mut self, streams: &mut dyn Streams) -> Result<(), Obstacle> {
-        while self.birth.is_some() || self.has_new_signals || self.threads.iter().any(Thread::is_running) {
+        while self.birth.is_some() || !self.signals.is_empty() || self.threads.iter().any(Thread::is_running)
+        {
             self.await_threads(streams)?;
-            if std::mem::take(&mut self.has_new_signals) {
-                self.notice_signals()?;
-            }
+            self.end_lingering()?;
+            self.notice_signals()?;
         }
         Ok(())
     }
@@ -108,16 +106,20 @@ impl Scheduler {
     /// Adds the thread that is being started.
     fn adopt(&mut self, id: u32) -> Result<(), Obstacle> {
         let birth = self.birth.take().ok_or(Obstacle::Unsupported("a thread whose start was not seen"))?;
-        let (process, parent) = match birth {
-            Birth::First => (id, None),
-            Birth::Thread(call) => (call.process, None),
-            Birth::Process(call) => (id, Some((call.process, call.thread))),
+        let process = match birth {
+            Birth::First => self.add_process(id, None).map(|()| id)?,
+            Birth::Thread(call) => call.process,
+            Birth::Process(call) => self.add_process(id, Some(call)).map(|()| id)?,
         };
-        if process == id {
-            let pidfd = pidfd_open(Pid::from_raw(id.cast_signed()).ok_or(Errno::SRCH)?, PidfdFlags::empty())?;
-            self.processes.push(Process { id, pidfd, parent, bereaved: id });
-        }
-        self.threads.push(Thread { id, process, state: State::Running, restlessness: 0, is_in_vfork: false });
+        let state = State::Running;
+        self.threads.push(Thread {
+            id,
+            process,
+            state,
+            restlessness: 0,
+            is_in_vfork: false,
+            is_stopped: false,
+        });
         if self.threads.len() > MAX_THREADS {
             return Err(Obstacle::Limit(format!("it has more than {MAX_THREADS} threads")));
         }
@@ -132,7 +134,7 @@ impl Scheduler {
         timeout: Duration,
         streams: &mut dyn Streams,
     ) -> Result<bool, Obstacle> {
-        while let Some(ended) = self.processes.iter().find(|process| has_ended(process, Duration::ZERO)) {
+        while let Some(ended) = self.processes.iter().find(|process| process.has_ended(Duration::ZERO)) {
             self.await_end(ended.id)?;
         }
         self.look_for_birth()?;
@@ -146,7 +148,9 @@ impl Scheduler {
                 }
                 _ => {
                     are_all_in_kernel = false;
-                    looks.check_cpu_time(thread.id)?;
+                    if !self.is_harness(thread.process) {
+                        looks.check_cpu_time(thread.id)?;
+                    }
                 }
             }
         }
@@ -159,6 +163,10 @@ impl Scheduler {
             return if looks.slept > MAX_SLEEP { Err(Obstacle::Blocks(call)) } else { Ok(false) };
         }
         if !are_all_in_kernel {
+            // The checkers of a guest have a time limit, and no program is left that could notice the jump.
+            if looks.waited > MAX_TURN && self.processes.iter().all(|process| process.is_harness) {
+                self.clock.advance(std::mem::take(&mut looks.waited));
+            }
             return if looks.waited > MAX_REAL_TIME { Err(Obstacle::Slow(MAX_REAL_TIME)) } else { Ok(false) };
         }
         let has_moved = streams.transfer()?;
@@ -177,7 +185,6 @@ impl Scheduler {
             Some(Birth::Process(call)) => (call, inspect::children(call.thread)),
             Some(Birth::First) | None => return Ok(()),
         };
-        // A thread that has ended has no memory, although it may still be listed.
         let is_new = |id: &u32| self.threads.iter().all(|thread| thread.id != *id) && has_memory(*id);
         if let Some(id) = candidates.into_iter().find(is_new) {
             return self.adopt(id);
@@ -185,46 +192,6 @@ impl Scheduler {
         if !self.threads.iter().any(|thread| thread.id == call.thread && thread.is_running()) {
             self.birth = None;
         }
-        Ok(())
-    }
-
-    /// Waits until the thread of a call has ended, while others of its process go on.
-    pub(crate) fn await_exit(&mut self, call: Call) -> Result<(), Obstacle> {
-        const YIELDS: u32 = 100;
-        let begun = Instant::now();
-        // The kernel clears the word on which `pthread_join` waits before the thread loses its memory.
-        for attempt in (0..).take_while(|_| has_memory(call.thread)) {
-            if attempt < YIELDS {
-                std::thread::yield_now();
-            } else if begun.elapsed() < MAX_REAL_TIME {
-                std::thread::sleep(QUICK_LOOK);
-            } else {
-                return Err(Obstacle::Slow(MAX_REAL_TIME));
-            }
-        }
-        self.threads.retain(|thread| thread.id != call.thread);
-        self.wake_changed_futexes();
-        Ok(())
-    }
-
-    /// Waits until a process has ended, and forgets it.
-    pub(crate) fn await_end(&mut self, id: u32) -> Result<(), Obstacle> {
-        let Some(process) = self.processes.extract_if(.., |process| process.id == id).next() else {
-            return Ok(());
-        };
-        self.threads.retain(|thread| thread.process != id);
-        self.timers.remove_process(id);
-        if !has_ended(&process, MAX_REAL_TIME) {
-            return Err(Obstacle::Slow(MAX_REAL_TIME));
-        }
-        // The kernel reports the end just before it sends `SIGCHLD`, under a lock that this call needs too.
-        getpriority_pgrp(None)?;
-        if let Some((parent, thread)) = process.parent
-            && let Some(parent) = self.processes.iter_mut().find(|process| process.id == parent)
-        {
-            parent.bereaved = thread;
-        }
-        self.has_new_signals = true;
         Ok(())
     }
 }
@@ -241,14 +208,4 @@ impl Looks {
         }
         Ok(())
     }
-}
-
-fn has_memory(thread: u32) -> bool {
-    foreign_memory::read(thread, 0, &mut [0]) != Err(Errno::SRCH)
-}
-
-/// Whether a process ends within `time`.
-fn has_ended(process: &Process, time: Duration) -> bool {
-    let timeout = Timespec::try_from(time).ok();
-    retry_on_intr(|| poll(&mut [PollFd::new(&process.pidfd, PollFlags::IN)], timeout.as_ref())) == Ok(1)
 }

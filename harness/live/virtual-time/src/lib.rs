@@ -10,7 +10,8 @@
 //! | `scheduler` | chooses the next thread, and answers its call |
 //! | `arrivals` | waits until that thread makes its next call, ends, or turns out to be stuck |
 //! | `calls` | the system calls: which are parked, and what each waits for |
-//! | `threads`, `clock` | the state of a program |
+//! | `network` | the TCP of a [guest](rashomon_process::guest) |
+//! | `processes`, `threads`, `clock` | the state of a program |
 //! | `inspect` | what `/proc` says about a thread |
 //!
 //! # Invariants
@@ -19,7 +20,7 @@
 //! - The order of threads, entropy, process ids and addresses follow from the seed.
 //! - What cannot be emulated is an [`Obstacle`]. It says nothing about the correctness of the program.
 //! - No process outlives its [`Host`], even if the harness is killed.
-//! - This crate knows no protocol, and nothing about nodes or faults.
+//! - This crate knows no protocol above TCP, and nothing about nodes or faults.
 
 #![forbid(unsafe_code)]
 
@@ -29,12 +30,15 @@ mod arrivals;
 mod calls;
 mod scheduler;
 
+mod network;
+
 mod clock;
 mod inspect;
 mod obstacle;
+mod processes;
 mod threads;
 
 pub use clock::Clocks;
-pub use host::{FOLDER, Host, check, serve};
+pub use host::{FOLDER, Host, NoStreams, check, serve};
 pub use obstacle::Obstacle;
 pub use scheduler::{Progress, Scheduler, Streams};

@@ -11,6 +11,9 @@ pub enum Obstacle {
     /// A system call, or a use of one, that is not emulated.
     #[error("it uses {0}")]
     Unsupported(&'static str),
+    /// The program wants to reach the Unix socket with this path.
+    #[error("it uses a socket of a server outside the simulation: {0}")]
+    ForeignSocket(String),
     /// A thread has used this much CPU time in one turn. No other thread runs meanwhile.
     #[error("a thread has computed for {} s without a system call that lets time pass", .0.as_secs())]
     Spins(Duration),

@@ -10,13 +10,17 @@ use rashomon_core::{Rng, Seed};
 use rashomon_linux::seccomp::Observer;
 use rustix::process::{Signal, pidfd_send_signal};
 
-use crate::Obstacle;
 use crate::arrivals::Birth;
+use crate::calls::signals::Sent;
+use crate::calls::sockets::SocketFile;
 use crate::calls::timers::Timers;
 use crate::calls::{self, Call, descriptors};
 use crate::clock::{Clock, Clocks};
 use crate::host::Data;
-use crate::threads::{Answer, Awaited, Process, State, Thread, Wait};
+use crate::network::Network;
+use crate::processes::Process;
+use crate::threads::{Answer, Awaited, State, Thread, Wait};
+use crate::{Obstacle, inspect};
 
 /// The virtual time that a call takes.
 const CALL: Duration = Duration::from_micros(1);
@@ -66,8 +70,15 @@ pub struct Scheduler {
     pub(crate) timers: Timers,
     /// The thread that is being started, until its first call.
     pub(crate) birth: Option<Birth>,
-    /// Whether a signal may have been sent since the threads were last looked at.
-    pub(crate) has_new_signals: bool,
+    /// The signals that may have been sent since the threads were last looked at.
+    pub(crate) signals: Vec<Sent>,
+    /// The processes that have ended in a PID namespace to which their parent does not belong, and may not have
+    /// been waited for. Each comes after its namespace.
+    pub(crate) ended_visitors: Vec<(u64, u32)>,
+    /// Only a guest has one.
+    pub(crate) network: Option<Network>,
+    /// The Unix sockets that its processes have created.
+    pub(crate) socket_files: Vec<SocketFile>,
     /// Chooses threads and delays.
     pub(crate) choices: Rng,
     /// What the program gets when it asks for random bytes.
@@ -87,7 +98,13 @@ pub struct Scheduler {
 
 impl Scheduler {
     /// A scheduler for a process that is about to make its first call.
-    pub(crate) fn new(observer: Observer, inner_id: i32, data: Data, seed: Seed) -> io::Result<Scheduler> {
+    pub(crate) fn new(
+        observer: Observer,
+        inner_id: i32,
+        data: Data,
+        network: Option<Network>,
+        seed: Seed,
+    ) -> io::Result<Scheduler> {
         Ok(Scheduler {
             observer,
             inner_id,
@@ -97,7 +114,10 @@ impl Scheduler {
             processes: Vec::new(),
             timers: Timers::default(),
             birth: Some(Birth::First),
-            has_new_signals: false,
+            signals: Vec::new(),
+            ended_visitors: Vec::new(),
+            network,
+            socket_files: Vec::new(),
             choices: seed.split("choices").rng(),
             entropy: seed.split("entropy").rng(),
             futex_waits: 0,
@@ -144,7 +164,16 @@ impl Scheduler {
         self.refused.take()
     }
 
+    /// The name of the program whose thread has had the last turn.
+    pub fn last_program(&self) -> Option<String> {
+        Some(
+            inspect::status(self.threads.iter().find(|thread| Some(thread.id) == self.last_thread)?.process)?
+                .name,
+        )
+    }
+
     fn run_quantum(&mut self, streams: &mut dyn Streams) -> Result<Progress, Obstacle> {
+        self.update_network()?;
         descriptors::wake_ready(&mut self.threads)?;
         loop {
             self.fire_timers()?;
@@ -162,6 +191,7 @@ impl Scheduler {
                 self.give_turn(position)?;
             } else {
                 streams.transfer()?;
+                self.update_network()?;
                 if !descriptors::wake_ready(&mut self.threads)? {
                     return Ok(self.come_to_rest());
                 }
@@ -173,6 +203,7 @@ impl Scheduler {
     fn begin_calls(&mut self) -> Result<(), Obstacle> {
         // A call can remove other threads.
         while let Some(call) = self.threads.iter().find_map(arrived_call) {
+            self.show_clocks(call.process);
             let mut wait = calls::begin(self, call)?;
             self.passes = if wait.at_deadline == Answer::Pass { self.passes + 1 } else { 0 };
             if self.passes > MAX_PASSES {
@@ -197,7 +228,8 @@ impl Scheduler {
 
     /// The position of the thread that gets the next turn.
     fn choose(&mut self) -> Option<usize> {
-        let waits = || self.threads.iter().enumerate().filter_map(|(at, thread)| Some((at, thread.wait()?)));
+        let waits =
+            || self.threads.iter().enumerate().filter_map(|(at, thread)| Some((at, thread.active_wait()?)));
         if let Some((position, _)) = waits().find(|(_, wait)| wait.at_deadline == Answer::Pass) {
             return Some(position);
         }
@@ -233,6 +265,8 @@ impl Scheduler {
     }
 
     fn answer(&mut self, position: usize, call: Call, answer: Answer) -> Result<(), Obstacle> {
+        self.show_clocks(call.process);
+        let answer = calls::decide(self, call, answer)?;
         match answer {
             Answer::Return(value) => self.observer.succeed(call.pending, value)?,
             Answer::Fail(errno) => self.observer.fail(call.pending, errno.raw_os_error())?,
@@ -245,7 +279,7 @@ impl Scheduler {
                 let is_thread = flags & libc::CLONE_THREAD as u64 != 0;
                 self.birth = Some(if is_thread { Birth::Thread(call) } else { Birth::Process(call) });
             }
-            Answer::Signal => self.has_new_signals = true,
+            Answer::Signal | Answer::Complete(_) => unreachable!("the answer was decided"),
             Answer::Exit if self.threads_of(call.process).count() > 1 => self.await_exit(call)?,
             Answer::Exit | Answer::ExitProcess => self.await_end(call.process)?,
         }
@@ -268,17 +302,22 @@ impl Scheduler {
                 thread.restlessness = 0;
             }
         }
-        let deadlines = self.threads.iter().filter_map(|thread| thread.wait()?.deadline);
+        let deadlines = self.threads.iter().filter_map(|thread| thread.active_wait()?.deadline);
         let times = deadlines.chain(self.timers.deadlines()).map(|deadline| self.clock.time_of(deadline));
-        times.min().map_or(Progress::WaitsForInput, Progress::WaitsUntil)
+        // A packet stays due while its device is full.
+        let packet =
+            self.network.as_ref().and_then(Network::deadline).map(|at| at.max(self.clock.now() + CALL));
+        times.chain(packet).min().map_or(Progress::WaitsForInput, Progress::WaitsUntil)
     }
 
     pub(crate) fn threads_of(&self, process: u32) -> impl Iterator<Item = &Thread> {
         self.threads.iter().filter(move |thread| thread.process == process)
     }
 
-    pub(crate) fn process(&self, id: u32) -> Option<&Process> {
-        self.processes.iter().find(|process| process.id == id)
+    fn show_clocks(&mut self, id: u32) {
+        if let Some(process) = self.processes.iter().find(|process| process.id == id) {
+            self.clock.show(process);
+        }
     }
 
     /// Kills all processes, and waits until they have released their files.

@@ -1,9 +1,7 @@
-//! The threads and processes of a program, and what each thread waits for.
+//! The threads of a program, and what each waits for.
 //!
 //! All ids are those of the harness's PID namespace. They differ between runs, so nothing may depend on their
 //! order.
-
-use std::os::fd::OwnedFd;
 
 use rustix::io::Errno;
 
@@ -11,17 +9,8 @@ use crate::calls::Call;
 use crate::calls::descriptors::Watch;
 use crate::calls::futex::Futex;
 use crate::calls::processes::Children;
+use crate::calls::sockets::tcp::Completion;
 use crate::clock::{Clock, Deadline};
-
-#[derive(Debug)]
-pub(crate) struct Process {
-    pub(crate) id: u32,
-    pub(crate) pidfd: OwnedFd,
-    /// The process and the thread that have started it. `None` for the first process.
-    pub(crate) parent: Option<(u32, u32)>,
-    /// The thread whose child has ended last. The kernel prefers it for `SIGCHLD`.
-    pub(crate) bereaved: u32,
-}
 
 #[derive(Debug)]
 pub(crate) struct Thread {
@@ -32,6 +21,8 @@ pub(crate) struct Thread {
     pub(crate) restlessness: u32,
     /// Whether its last call was a `vfork`.
     pub(crate) is_in_vfork: bool,
+    /// Whether `SIGSTOP` keeps it from getting turns. The kernel does not know that.
+    pub(crate) is_stopped: bool,
 }
 
 #[derive(Debug)]
@@ -48,6 +39,11 @@ pub(crate) enum State {
 impl Thread {
     pub(crate) fn wait(&self) -> Option<&Wait> {
         if let State::Waiting(_, wait) = &self.state { Some(wait) } else { None }
+    }
+
+    /// Its wait, unless the thread is stopped.
+    pub(crate) fn active_wait(&self) -> Option<&Wait> {
+        self.wait().filter(|_| !self.is_stopped)
     }
 
     pub(crate) fn wait_mut(&mut self) -> Option<&mut Wait> {
@@ -71,8 +67,10 @@ pub(crate) enum Answer {
     Pass,
     /// The kernel executes a call that starts a thread or a process, with these flags of `clone`.
     Clone(u64),
-    /// The kernel executes a call that sends a signal.
+    /// The call sends a signal.
     Signal,
+    /// The state of an emulated socket decides.
+    Complete(Completion),
     /// The kernel ends the thread.
     Exit,
     /// The kernel ends the process.
@@ -120,6 +118,8 @@ pub(crate) struct Wait {
     pub(crate) awaited: Awaited,
     pub(crate) deadline: Option<Deadline>,
     pub(crate) at_deadline: Answer,
+    /// The answer once a descriptor is ready, or a child has ended.
+    pub(crate) when_ready: Answer,
     pub(crate) interruption: Interruption,
     pub(crate) rest: Option<Rest>,
     /// Whether the awaited event may have happened. Another thread can undo it before this one gets its turn.
@@ -138,6 +138,7 @@ impl Wait {
             awaited,
             deadline,
             at_deadline: Answer::Return(0),
+            when_ready: Answer::Execute,
             interruption,
             rest: None,
             is_woken,

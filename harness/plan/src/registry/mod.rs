@@ -14,7 +14,7 @@ use rashomon_workloads::{NoClients, WorkloadInfo};
 pub use rashomon_checkers::registry::ExternalChecker;
 pub use rashomon_core::unknown;
 
-pub use programs::{is_program, is_server, programs, split_files, split_variant};
+pub use programs::{is_compose, is_program, programs, split_files, split_variant};
 
 /// The systems of a program, and the workloads and checkers that it has besides the built-in ones.
 #[derive(Default)]

@@ -16,7 +16,8 @@ fn has_extension(name: &str, wanted: &str) -> bool {
     Path::new(name).extension().is_some_and(|extension| extension.eq_ignore_ascii_case(wanted))
 }
 
-pub(crate) fn is_compose(name: &str) -> bool {
+/// Whether `name` is that of a Compose file.
+pub fn is_compose(name: &str) -> bool {
     has_extension(name, "yaml") || has_extension(name, "yml")
 }
 
@@ -57,10 +58,4 @@ pub fn programs(machine: Machine) -> Vec<System> {
     names()
         .map(|name| (machine.read_program)(name, &BTreeMap::new()).expect("a test reads all files"))
         .collect()
-}
-
-/// Whether `name` is a bundled system file or a Compose project. Both describe servers.
-pub fn is_server(name: &str) -> bool {
-    let (file, _) = split_variant(name);
-    is_compose(file) || names().any(|known| known == file)
 }

@@ -32,7 +32,10 @@ impl World {
     ) -> Result<Plan, PlanError> {
         let Request { environment, machine, .. } = *request;
         let asked_disk = layers.get(|fields| fields.disk).value;
-        let disk = system.kind.is_program().then(|| asked_disk.unwrap_or_else(machine.best_disk));
+        // A simulation has no disk of its own, so its plan need not depend on the machine.
+        let best_disk =
+            if environment == Environment::Simulation { DiskKind::default } else { machine.best_disk };
+        let disk = system.kind.is_program().then(|| asked_disk.unwrap_or_else(best_disk));
         let is_experiment =
             layers.iter().any(|layer| layer.fields.measure.is_some_and(|measure| measure.experiment));
         let on = |fabric, tun_error| {
@@ -103,6 +106,12 @@ fn fixed_fabric(
     let refuse = |reason: &str| Err(origin.error("fabric", format!("{} {reason}", system.name)));
     let needs_tun = system.declared.needs_tun && environment == Environment::Processes;
     let needs_loopback = system.declared.needs_loopback || system.conventions().uses_pipes;
+    if environment == Environment::Simulation && system.kind.is_program() && !needs_loopback {
+        return match asked {
+            Some(FabricKind::Loopback) => refuse("can be simulated only on the tun network"),
+            Some(FabricKind::Tun) | None => Ok(Some(FabricKind::Tun)),
+        };
+    }
     let fabric = asked.or(needs_loopback.then_some(FabricKind::Loopback));
     match fabric.or(needs_tun.then_some(FabricKind::Tun)) {
         Some(FabricKind::Tun) if system.declared.needs_loopback => {

@@ -100,7 +100,8 @@ pub fn parse(origin: &str, text: &str) -> Result<Schedule, PlanError> {
     parse_for(origin, text, Machine::default())
 }
 
-fn parse_for(origin: &str, text: &str, machine: Machine) -> Result<Schedule, PlanError> {
+/// Parses the text of a schedule, for a run on this machine.
+pub fn parse_for(origin: &str, text: &str, machine: Machine) -> Result<Schedule, PlanError> {
     #[derive(Deserialize)]
     struct Versioned {
         version: u64,
@@ -185,6 +186,9 @@ fn parse_current(origin: &str, text: &str, machine: Machine) -> Result<Schedule,
     for raw in file.messages {
         let message: MessageLine = entry(raw).map_err(|(below, why)| wrong(line(raw) + below, why))?;
         let MessageLine { from, to, sequence, fate } = message;
+        if !plan.system.has_whole_messages() {
+            return Err(wrong(line(raw), "the packets of a server have no fates of their own".to_owned()));
+        }
         let mut ends = [from, to].into_iter().filter(|end| *end != NodeId::CLIENTS);
         let both = ends.try_for_each(|end| exists(end, &plan.node_ids()));
         both.map_err(|reason| wrong(line(raw), reason))?;

@@ -22,7 +22,7 @@ use crate::plan::{HASHED_VERSION, hash_of};
 use crate::replay::recorded;
 use crate::{Nemesis, Plan, PlanError, RecordedFault};
 pub(crate) use clients::ScheduledClients;
-pub use file::{is_schedule, parse, read};
+pub use file::{is_schedule, parse, parse_for, read};
 
 /// How long a repeated run continues after its last event.
 const MARGIN: Duration = Duration::from_millis(1);

@@ -101,10 +101,11 @@ pub(super) fn with_seeded_bugs(info: RunInfo, plan: &Plan) -> RunInfo {
 
 /// What a simulation of this plan leaves to real time. `None` unless the system is a program.
 pub fn only_in_real_time(plan: &Plan) -> Option<Note> {
-    let faults = if plan.system.durable { "faults of disks, " } else { "" };
+    let faults = if plan.system.durable { "power failures and other faults of disks, " } else { "" };
+    let last = if plan.system.conventions().uses_pipes { "stops" } else { "the kernel's TCP" };
     let text = format!(
         "computing takes no virtual time, and threads change only at system calls. Only real time has overload, \
-         data races, {faults}held threads and stops"
+         data races, {faults}held threads and {last}"
     );
     plan.system.kind.is_program().then(|| Note::new(NoteKind::Scope, text))
 }

@@ -19,7 +19,8 @@ pub(super) fn fixed_path(world: &dyn RunWorld, folder: &Path) -> Option<PathBuf>
     world.nodes().iter().find_map(|node| paths(world, *node, folder).next())
 }
 
-fn paths(world: &dyn RunWorld, node: NodeId, folder: &Path) -> impl Iterator<Item = PathBuf> {
+/// The files and sockets that a node has open outside a `folder`.
+pub(super) fn paths(world: &dyn RunWorld, node: NodeId, folder: &Path) -> impl Iterator<Item = PathBuf> {
     let folder = folder.canonicalize().unwrap_or_else(|_| folder.to_owned());
     // Deleted files, and those on the disk of a node, do not exist for this thread.
     let existing = world.written_paths(node).into_iter().flat_map(|path| path.canonicalize());

@@ -13,8 +13,10 @@ use rashomon_plan::schedule::Schedule;
 use rashomon_results::{Network, RunFolder, RunVerdict, ScheduleEntry, StoreError};
 use rashomon_sim::{Config, SimWorld};
 use rashomon_verdict::check::Limits;
-use rashomon_verdict::{CheckedRun, Facts, Rules, judge};
+use rashomon_verdict::{CONTROL_RUN, CheckedRun, Facts, Rules, judge};
 
+#[cfg(feature = "live")]
+use super::processes::guest;
 use super::watchdog::watch;
 use super::{FinishedRun, RunError, RunWorld, Settings, Source, Subject, execute, write_plan};
 use crate::interpreter::{Interpreter, Options, Sink};
@@ -35,6 +37,10 @@ pub fn simulated(
 ) -> Result<FinishedRun, RunError> {
     let folder = RunFolder::create_fresh(&settings.out, &plan.system.name)?;
     let source = Source::Plan(plan);
+    #[cfg(feature = "live")]
+    if guest::program_of(plan).is_some() {
+        return guest::stored(source, folder, settings, observer, interrupted);
+    }
     let start = |_: &Path, trace: &RunTrace| start_stored(source, settings, trace);
     seeded(plan.seed, || {
         execute(source, Subject::of(plan, true), folder, settings, observer, interrupted, start)
@@ -62,6 +68,10 @@ pub fn scheduled_in(
 ) -> Result<FinishedRun, RunError> {
     folder.write_shrunk(&schedule.to_text())?;
     let source = Source::Schedule(schedule);
+    #[cfg(feature = "live")]
+    if guest::program_of(&schedule.plan).is_some() {
+        return guest::stored(source, folder, settings, observer, interrupted);
+    }
     seeded(schedule.plan.seed, || {
         let subject = Subject::of(&schedule.script(), true);
         execute(source, subject, folder, settings, observer, interrupted, |_, trace| {
@@ -88,7 +98,10 @@ pub struct SimulatedRun {
     pub trace: Trace,
     /// The counters of the network.
     pub network: Network,
-    facts: Facts,
+    pub(super) facts: Facts,
+    /// The files of a run of servers, which has no trace in memory.
+    #[cfg(feature = "live")]
+    pub(super) files: Option<guest::Files>,
 }
 
 impl SimulatedRun {
@@ -99,25 +112,45 @@ impl SimulatedRun {
 
     /// Writes the folder of this run without running its plan again.
     pub fn store(self, plan: &Plan, settings: &Settings) -> Result<FinishedRun, StoreError> {
-        let SimulatedRun { verdict, history, schedule, network, facts, .. } = self;
-        let folder = RunFolder::create_fresh(&settings.out, &plan.system.name)?;
+        self.store_in(RunFolder::create_fresh(&settings.out, &plan.system.name)?, plan, settings)
+    }
+
+    pub(super) fn store_in(
+        self,
+        folder: RunFolder,
+        plan: &Plan,
+        settings: &Settings,
+    ) -> Result<FinishedRun, StoreError> {
+        self.write_files(&folder, plan)?;
         let stored_plan = write_plan(plan, &settings.command, &folder)?;
-        let mut ops = folder.history_writer(&facts.rules.origin(plan))?;
-        history.ops().iter().try_for_each(|op| ops.write(op))?;
-        ops.flush()?;
-        let mut entries = folder.schedule_writer()?;
-        schedule.iter().try_for_each(|entry| entries.write(entry))?;
-        folder.write_network(&network)?;
-        let mut recoveries = folder.recovery_writer()?;
-        facts.record.failed_recoveries.iter().try_for_each(|recovery| recoveries.write(recovery))?;
-        let facts = Facts { info: verdict.info, ..facts };
+        let mut facts = Facts { info: self.verdict.info, ..self.facts };
+        facts.record.untested.splice(..0, plan.impossible_faults.clone());
+        facts.record.notes.extend_from_slice(&settings.notes);
+        let control_run = facts.control_run.as_ref().map(|name| folder.path().join(CONTROL_RUN).join(name));
+        let control = control_run.map(|path| RunFolder::open(&path)?.verdict()).transpose()?.flatten();
         let checked =
             CheckedRun::in_folder(&folder, facts, &plan.system.own_checkers, None, settings.limits)?;
-        let verdict = judge(&checked, None);
+        let verdict = judge(&checked, control.as_ref());
         let (facts, history) = checked.into_parts();
         let run = FinishedRun { folder, plan: stored_plan, verdict, history, failure: None, facts };
         run.publish(settings)?;
         Ok(run)
+    }
+
+    /// Writes what the run has recorded.
+    fn write_files(&self, folder: &RunFolder, plan: &Plan) -> Result<(), StoreError> {
+        #[cfg(feature = "live")]
+        if let Some(files) = &self.files {
+            return files.write(folder);
+        }
+        let mut ops = folder.history_writer(&self.origin(plan))?;
+        self.history.ops().iter().try_for_each(|op| ops.write(op))?;
+        ops.flush()?;
+        let mut entries = folder.schedule_writer()?;
+        self.schedule.iter().try_for_each(|entry| entries.write(entry))?;
+        folder.write_network(&self.network)?;
+        let mut recoveries = folder.recovery_writer()?;
+        self.facts.record.failed_recoveries.iter().try_for_each(|recovery| recoveries.write(recovery))
     }
 }
 
@@ -130,6 +163,10 @@ pub fn simulate(
     observer: &mut (dyn Observer + Send),
     interrupted: &AtomicBool,
 ) -> Result<SimulatedRun, WorldError> {
+    #[cfg(feature = "live")]
+    if guest::program_of(source.plan()).is_some() {
+        return guest::simulate(source, observer, interrupted);
+    }
     seeded(source.plan().seed, || simulate_in_this_thread(source, limits, is_traced, observer, interrupted))
 }
 
@@ -154,7 +191,16 @@ fn simulate_in_this_thread(
     let network = world.finish()?.network;
     let verdict = judge(&run, None);
     let (facts, history) = run.into_parts();
-    Ok(SimulatedRun { verdict, history, schedule, trace, network, facts })
+    Ok(SimulatedRun {
+        verdict,
+        history,
+        schedule,
+        trace,
+        network,
+        facts,
+        #[cfg(feature = "live")]
+        files: None,
+    })
 }
 
 /// Starts the simulated cluster of a plan, for a test that wraps it in another world.

@@ -11,7 +11,7 @@ use rashomon_core::{Cause, Validity, WorldError};
 use rashomon_plan::Plan;
 use rashomon_results::store::HistoryWriter;
 use rashomon_results::{Ended, Finding, Note, NoteKind, RunVerdict, StoreError};
-use rashomon_run::progress::NoObserver;
+use rashomon_run::progress::{NoObserver, Observer};
 use rashomon_run::{FinishedRun, SimulatedRun, Source, TimeBudget, simulate};
 use rashomon_verdict::check::Limits;
 use serde::Serialize;
@@ -116,13 +116,14 @@ pub(super) fn run_unless(
     stop: &AtomicBool,
     budget: &TimeBudget,
     plan: &Plan,
+    observer: &mut (dyn Observer + Send),
 ) -> Option<Result<SimulatedRun, WorldError>> {
     let deadline = budget.left_before_report().and_then(|time| Instant::now().checked_add(time));
     let limits = Limits { deadline, ..Limits::default() };
     let is_cut_short = |run: &SimulatedRun| {
         run.verdict.ended == Ended::Interrupted || deadline.is_some_and(|deadline| Instant::now() >= deadline)
     };
-    match simulate(Source::Plan(plan), limits, false, &mut NoObserver, stop) {
+    match simulate(Source::Plan(plan), limits, false, observer, stop) {
         Ok(part) if is_cut_short(&part) => {
             (part.verdict.valid == Validity::Invalid).then(|| run(plan, false))
         }
@@ -132,7 +133,9 @@ pub(super) fn run_unless(
 
 impl Difference {
     fn new(plan: &Plan, first: Mismatch) -> Difference {
-        let trace = || run(plan, true).map_or_default(|run| run.trace.events);
+        // A run of servers has no trace in memory.
+        let traced = || plan.system.has_whole_messages().then(|| run(plan, true).ok()).flatten();
+        let trace = || traced().map_or_default(|run| run.trace.events);
         Difference {
             seed: plan.seed.0,
             first,

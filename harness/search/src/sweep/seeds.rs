@@ -8,11 +8,11 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::atomic::AtomicBool;
 use std::time::Instant;
 
-use rashomon_core::Validity;
+use rashomon_core::{Validity, WorldError};
 use rashomon_plan::Plan;
 use rashomon_plan::draw::describe;
 use rashomon_results::{Case, Coverage, Note, NoteKind, RunInfo, RunVerdict, Shard, Status, Suite};
-use rashomon_run::progress::NoObserver;
+use rashomon_run::progress::{NoObserver, Observer};
 use rashomon_run::{
     FinishedRun, RunError, Settings, SimulatedRun, TimeBudget, info, not_run, only_in_real_time, simulated,
 };
@@ -67,8 +67,15 @@ impl SeedRun {
     /// Simulates a plan. Failing seeds and the first seed of a sweep run twice, to check determinism. The
     /// worse of the two verdicts counts.
     pub fn new(plan: Plan, settings: Settings, is_first: bool) -> SeedRun {
-        SeedRun::unless(&AtomicBool::new(false), &TimeBudget::default(), plan, settings, is_first)
-            .expect("nothing stops the seed")
+        SeedRun::unless(
+            &AtomicBool::new(false),
+            &TimeBudget::default(),
+            plan,
+            settings,
+            is_first,
+            &mut NoObserver,
+        )
+        .expect("nothing stops the seed")
     }
 
     /// Like [`SeedRun::new`], but gives the seed up when `stop` is set at the end of the `budget`, unless it
@@ -79,9 +86,10 @@ impl SeedRun {
         plan: Plan,
         settings: Settings,
         is_first: bool,
+        observer: &mut (dyn Observer + Send),
     ) -> Option<SeedRun> {
         let begun = Instant::now();
-        let result = determinism::run_unless(stop, budget, &plan)?;
+        let result = determinism::run_unless(stop, budget, &plan, observer)?;
         let info = RunInfo {
             command: Some(settings.command.to_string()),
             system_version: Some(settings.system_version.clone()),
@@ -90,8 +98,11 @@ impl SeedRun {
         let mut run = match result {
             Ok(run) => run,
             Err(error) => {
-                let verdict =
-                    RunVerdict { info, ..not_run(&plan, format!("the system did not start: {error}")) };
+                let reason = match error {
+                    WorldError::NotSimulated(_) => error.to_string(),
+                    _ => format!("the system did not start: {error}"),
+                };
+                let verdict = RunVerdict { info, ..not_run(&plan, reason) };
                 return Some(SeedRun {
                     case: swept_case(&plan, &verdict),
                     plan,
@@ -109,7 +120,7 @@ impl SeedRun {
             let rerun = if is_failure(&run.verdict) {
                 determinism::run(&plan, false)
             } else {
-                determinism::run_unless(stop, budget, &plan)?
+                determinism::run_unless(stop, budget, &plan, &mut NoObserver)?
             };
             match rerun {
                 Ok(rerun) => {

@@ -197,7 +197,14 @@ fn run_seeds(
             driver.settings(&plan, &member.command(&selection.flags, &plan).with_each("--seeds", sweep));
         let expected = selection.expected(&plan);
         let _running = view.begin(&selection.case_name(turn.system, &seed_name(turn.seed)));
-        let run = SeedRun::unless(is_late, &driver.shared.budget, plan, settings, turn.number == 0);
+        let run = SeedRun::unless(
+            is_late,
+            &driver.shared.budget,
+            plan,
+            settings,
+            turn.number == 0,
+            &mut NoObserver,
+        );
         if let Some(expected) = expected { run.map(|run| run.expecting(expected)) } else { run }
     };
     let mut results: Vec<SeedResults> = selection.members.iter().map(|_| SeedResults::default()).collect();

@@ -141,11 +141,22 @@ impl Observer {
         file: BorrowedFd<'_>,
         closes_on_exec: bool,
     ) -> rustix::io::Result<i32> {
+        self.set_descriptor(call, file, None, closes_on_exec)
+    }
+
+    /// Like [`Observer::add_descriptor`], but replaces the descriptor with this number, if there is one.
+    pub fn set_descriptor(
+        &self,
+        call: PendingCall,
+        file: BorrowedFd<'_>,
+        number: Option<i32>,
+        closes_on_exec: bool,
+    ) -> rustix::io::Result<i32> {
         let request = seccomp_notif_addfd {
             id: call.id,
-            flags: 0,
+            flags: number.map_or(0, |_| libc::SECCOMP_ADDFD_FLAG_SETFD as u32),
             srcfd: file.as_raw_fd().cast_unsigned(),
-            newfd: 0,
+            newfd: number.map_or(0, i32::cast_unsigned),
             newfd_flags: if closes_on_exec { libc::O_CLOEXEC.cast_unsigned() } else { 0 },
         };
         rustix::io::retry_on_intr(|| {

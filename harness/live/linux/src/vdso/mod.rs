@@ -14,6 +14,7 @@
     reason = "the bytes of assembled code lie between symbols, which only unsafe code can read"
 )]
 
+mod go;
 pub mod virtual_clock;
 
 use std::fs::File;

@@ -8,17 +8,13 @@ use std::io;
 use std::os::fd::{AsFd, BorrowedFd};
 use std::ptr::NonNull;
 use std::sync::atomic::AtomicU64;
-use std::time::Duration;
 
 use rustix::fs::{MemfdFlags, SealFlags};
 use rustix::mm::{MapFlags, ProtFlags, mmap, munmap};
 
-use super::{JUMP, Vdso};
+use super::{JUMP, Vdso, go};
 use crate::{foreign_memory, read_only};
 
-/// How far each reading moves the clock, so that a loop that waits for a time comes to an end. A real
-/// reading takes about as long.
-pub const READING: Duration = Duration::from_nanos(50);
 /// The first reading of a program calls `clock_gettime` for this clock. The call must return a descriptor of
 /// the [`ClockPage`].
 pub const PAGE_REQUEST: u32 = super::MARK;
@@ -34,7 +30,6 @@ const PAGE: usize = 4096;
 mod code {
     core::arch::global_asm!(
         include_str!("virtual_clock.s"),
-        reading = const super::READING.subsec_nanos(),
         page_request = const super::PAGE_REQUEST,
         wall_clocks = const super::WALL_CLOCKS,
     );
@@ -52,6 +47,8 @@ mod code {
         static GETCPU: [u8; 0];
         #[link_name = "rashomon_virtual_getrandom"]
         static GETRANDOM: [u8; 0];
+        #[link_name = "rashomon_virtual_now"]
+        static NOW: [u8; 0];
         #[link_name = "rashomon_virtual_end"]
         static END: [u8; 0];
     }
@@ -60,6 +57,11 @@ mod code {
         let (begin, length) = (&raw const BEGIN, (&raw const END).addr() - (&raw const BEGIN).addr());
         // SAFETY: The assembler placed both symbols around one read-only range of initialised bytes.
         unsafe { std::slice::from_raw_parts(begin.cast(), length) }
+    }
+
+    /// Where the function begins that returns the monotonic time in nanoseconds.
+    pub(super) fn now() -> usize {
+        (&raw const NOW).addr() - (&raw const BEGIN).addr()
     }
 
     /// The functions that are replaced, and where the code for each begins.
@@ -81,6 +83,10 @@ mod code {
         &[]
     }
 
+    pub(super) fn now() -> usize {
+        0
+    }
+
     pub(super) fn functions() -> Vec<(&'static str, usize)> {
         Vec::new()
     }
@@ -96,6 +102,10 @@ pub struct Readings {
     pub limit: AtomicU64,
     /// What the wall clock adds to the monotonic time.
     pub wall_offset: AtomicU64,
+    /// How far each reading moves the clock.
+    pub step: AtomicU64,
+    /// How often the wall clock was read.
+    pub wall_readings: AtomicU64,
 }
 
 /// [`Readings`] in memory that programs can map.
@@ -159,7 +169,8 @@ impl Patch {
     }
 
     /// Patches the process of a thread, unless that was done since its last `exec`. Returns whether it has.
-    /// It also replaces the random bytes that the kernel gives to a new program.
+    /// It also replaces the random bytes that the kernel gives to a new program, and the
+    /// function with which Go reads the processor's counter.
     ///
     /// No thread of the process may run meanwhile.
     pub fn install(&self, thread: u32, random: impl FnOnce() -> [u8; 16]) -> io::Result<bool> {
@@ -184,7 +195,10 @@ impl Patch {
         let code = [instructions, &slot.to_ne_bytes()].concat();
         let jumps =
             vdso.functions.iter().map(|function| (begin + function.offset as u64, &function.jump[..]));
-        let changes: Vec<(u64, &[u8])> = jumps.chain([(begin + vdso.room as u64, &code[..])]).collect();
+        let mut changes: Vec<(u64, &[u8])> = jumps.chain([(begin + vdso.room as u64, &code[..])]).collect();
+        let (start, ticks) =
+            (entry(libc::AT_ENTRY)?, go::ticks_from(begin + (vdso.room + code::now()) as u64));
+        changes.extend(go::find_ticks(thread).map(|offset| (start.wrapping_add(offset), &ticks[..])));
         read_only::write(thread.cast_signed(), &changes)?;
         foreign_memory::write(thread, entry(libc::AT_RANDOM)?, &random())?;
         Ok(true)

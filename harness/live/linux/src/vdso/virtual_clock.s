@@ -6,6 +6,7 @@
     .balign 16
     .globl rashomon_virtual_begin, rashomon_virtual_clock_gettime, rashomon_virtual_gettimeofday
     .globl rashomon_virtual_time, rashomon_virtual_getcpu, rashomon_virtual_getrandom, rashomon_virtual_end
+    .globl rashomon_virtual_now
 rashomon_virtual_begin:
 
 // int clock_gettime(clockid_t rdi, struct timespec *rsi)
@@ -17,6 +18,7 @@ rashomon_virtual_clock_gettime:
     bt      ecx, edi
     jnc     2f
     add     rax, qword ptr [rdx + 16]
+    inc     qword ptr [rdx + 32]
 2:  call    .Lvirtual_split
     mov     qword ptr [rsi], rax
     mov     qword ptr [rsi + 8], rdx
@@ -68,6 +70,7 @@ rashomon_virtual_getrandom:
 .Lvirtual_wall:
     call    .Lvirtual_now
     add     rax, qword ptr [rdx + 16]
+    inc     qword ptr [rdx + 32]
     // Continues below.
 
 // rax = seconds and rdx = nanoseconds of rax, which is in nanoseconds.
@@ -78,12 +81,14 @@ rashomon_virtual_getrandom:
     ret
 
 // rax = the monotonic time in nanoseconds, and rdx = the address of the page. Keeps rdi and rsi.
+rashomon_virtual_now:
 .Lvirtual_now:
     mov     rdx, qword ptr [rip + .Lvirtual_slot]
     mov     rdx, qword ptr [rdx]
     test    rdx, rdx
     jz      3f
-    lock add qword ptr [rdx], {reading}
+    mov     rax, qword ptr [rdx + 24]
+    lock add qword ptr [rdx], rax
     mov     rax, qword ptr [rdx]
     cmp     rax, qword ptr [rdx + 8]
     jbe     2f

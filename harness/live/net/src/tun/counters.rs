@@ -8,6 +8,7 @@ use std::net::SocketAddr;
 use procfs_core::net::{InterfaceDeviceStatus, TcpNetEntries, TcpState, UdpNetEntries};
 use procfs_core::{FromRead, FromReadSI};
 use rashomon_linux::doing;
+use rashomon_process::guest::{self, Request};
 use rashomon_process::sockets::SYSTEM;
 
 /// The open files of `/proc/net` for one network namespace. They show the namespace in which they were
@@ -20,6 +21,7 @@ pub(crate) struct KernelCounters {
     udp6: Option<File>,
     /// The tables of IPv4 and, if the kernel has it, IPv6.
     tcp: Vec<File>,
+    namespace: u64,
 }
 
 /// Packets that never reached a program of a machine, or never left the machine.
@@ -45,6 +47,7 @@ impl KernelCounters {
             udp: open("udp")?,
             udp6: open("udp6").ok(),
             tcp,
+            namespace: guest::network_namespace("/proc/thread-self")?,
         })
     }
 
@@ -53,9 +56,16 @@ impl KernelCounters {
         Ok(parse(&text(&self.dev)?, &text(&self.snmp)?))
     }
 
+    fn tcp_tables(&self) -> io::Result<Vec<String>> {
+        if guest::is_active() {
+            return Ok(vec![text(&Request::TcpTable(self.namespace).open()?)?]);
+        }
+        self.tcp.iter().map(text).collect()
+    }
+
     /// The local and the remote port of each TCP connection that a process keeps open.
     pub(crate) fn open_connections(&self) -> io::Result<BTreeSet<[u16; 2]>> {
-        let tables = self.tcp.iter().map(text).collect::<io::Result<String>>()?;
+        let tables = self.tcp_tables()?.concat();
         let port = |address: &str| u16::from_str_radix(address.split_once(':')?.1, 16).ok();
         let ports = |line: &str| {
             let fields: Vec<&str> = line.split_whitespace().collect();
@@ -71,9 +81,8 @@ impl KernelCounters {
     /// The addresses at which TCP sockets listen, and those of all UDP sockets.
     pub(crate) fn listeners(&self) -> io::Result<Vec<SocketAddr>> {
         let mut addresses = Vec::new();
-        for file in &self.tcp {
-            let table =
-                TcpNetEntries::from_read(text(file)?.as_bytes(), &SYSTEM).map_err(io::Error::other)?;
+        for text in self.tcp_tables()? {
+            let table = TcpNetEntries::from_read(text.as_bytes(), &SYSTEM).map_err(io::Error::other)?;
             let listening = table.0.into_iter().filter(|socket| socket.state == TcpState::Listen);
             addresses.extend(listening.map(|socket| socket.local_address));
         }

@@ -17,6 +17,7 @@ use std::net::Ipv4Addr;
 use mio::Interest;
 use rashomon_core::{Link, NodeId, SmallMap};
 use rashomon_linux::{doing, namespace};
+use rashomon_process::guest::{self, Request};
 use rashomon_process::logging::OrLog;
 use rashomon_process::machine::{Machine, Pending};
 use rashomon_process::poller::Poller;
@@ -35,6 +36,9 @@ pub(crate) struct Uplink {
     address: Ipv4Addr,
     device: File,
     counters: KernelCounters,
+    /// In virtual time, the `device` belongs to the scheduler's TCP. This real one only shows programs their
+    /// address.
+    interface: Option<File>,
 }
 
 /// Gives a machine a network of its own, in which it has this address.
@@ -51,18 +55,23 @@ pub(crate) fn connect(machine: &Machine, address: Ipv4Addr) -> io::Result<Pendin
         std::fs::write("/proc/sys/net/ipv6/conf/lo/disable_ipv6", "0").or_log("enabling the address ::1");
         // Programs may use every port without root.
         std::fs::write("/proc/sys/net/ipv4/ip_unprivileged_port_start", "0").or_log("allowing low ports");
-        Ok(Uplink {
-            address,
-            device: rashomon_linux::tun::create(address)?,
-            counters: KernelCounters::open()?,
-        })
+        let (device, counters) = (rashomon_linux::tun::create(address)?, KernelCounters::open()?);
+        if !guest::is_active() {
+            return Ok(Uplink { address, device, counters, interface: None });
+        }
+        Ok(Uplink { address, device: Request::Connect(address).open()?, counters, interface: Some(device) })
     })
 }
 
 /// Sets how often TCP retransmits a packet before it gives up. The machine must be [connected](connect), so
 /// that the setting applies only to its own namespace.
 pub(crate) fn set_retries(machine: &Machine, retries: u16) -> io::Result<()> {
-    machine.run(move || std::fs::write("/proc/sys/net/ipv4/tcp_retries2", retries.to_string()))
+    machine.run(move || {
+        if guest::is_active() {
+            return Request::SetRetries(retries).send().map(drop);
+        }
+        std::fs::write("/proc/sys/net/ipv4/tcp_retries2", retries.to_string())
+    })
 }
 
 impl Uplink {
@@ -79,23 +88,26 @@ impl Uplink {
 }
 
 /// The devices of all endpoints.
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub(crate) struct Tun {
     devices: Vec<(NodeId, Ipv4Addr, File)>,
     /// The position of the device with this address.
     by_address: SmallMap<Ipv4Addr, usize>,
     by_node: SmallMap<NodeId, usize>,
+    /// The kernel removes an interface when its file is closed.
+    interfaces: Vec<File>,
 }
 
 impl Tun {
     /// Connects the networks of these endpoints. Also returns each network's kernel counters.
     pub(crate) fn new(uplinks: Vec<(NodeId, Uplink)>) -> (Tun, SmallMap<NodeId, KernelCounters>) {
-        let mut tun = Tun { devices: Vec::new(), by_address: SmallMap::new(), by_node: SmallMap::new() };
+        let mut tun = Tun::default();
         let mut counters = SmallMap::new();
         for (node, uplink) in uplinks {
             tun.by_address.insert(uplink.address, tun.devices.len());
             tun.by_node.insert(node, tun.devices.len());
             tun.devices.push((node, uplink.address, uplink.device));
+            tun.interfaces.extend(uplink.interface);
             counters.insert(node, uplink.counters);
         }
         (tun, counters)

@@ -22,6 +22,7 @@ use rashomon_core::{ActiveClock, SmallMap, Stall, StallSource, Stalls, Time};
 use rustix::time::{ClockId, clock_gettime};
 
 use crate::clock::{Clock, monotonic};
+use crate::guest;
 use cpu::{CPUS, Demand, Sampler};
 use disk::DiskProbe;
 
@@ -158,7 +159,8 @@ impl StallMonitor {
     /// Starts to measure. The stalls get the times of `clock`.
     pub fn start(clock: Clock) -> io::Result<StallMonitor> {
         let mut monitor = monitor();
-        if monitor.due.is_none() {
+        // Virtual time has no stalls.
+        if monitor.due.is_none() && !guest::is_active() {
             let start = now();
             thread::Builder::new().name("stalls".to_owned()).spawn(move || sample_runs(start))?;
             monitor.due = Some(start + MIN_PAUSE + SLACK);

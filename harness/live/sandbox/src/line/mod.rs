@@ -94,7 +94,7 @@ impl CommandLine {
 
     /// The user id and group id of the command; `None` if it runs as the same user as the harness.
     pub(crate) fn owner(&self) -> Option<(u32, u32)> {
-        let account = self.account.as_ref().map(|account| (account.uid, account.gid));
+        let account = self.account.as_ref().and_then(Account::owner);
         self.container.as_ref().map(Entry::owner).or(account)
     }
 

@@ -11,7 +11,7 @@ use std::time::Duration;
 use rashomon_process::logging::OrLog;
 use rustix::fs::{FallocateFlags, fallocate};
 
-use crate::line::CommandLine;
+use crate::line::{Account, CommandLine};
 use crate::log_watch::LogWatch;
 
 /// How often the file is polled. An empty file is polled less often, because most programs use no SDK.
@@ -44,7 +44,7 @@ impl Tail {
         watch: LogWatch,
     ) -> io::Result<(Tail, Sender<()>)> {
         let file = File::options().read(true).write(true).create_new(true).mode(0o600).open(&path)?;
-        fchown(&file, command.account.as_ref().map(|account| account.uid), None)?;
+        fchown(&file, command.account.as_ref().and_then(Account::owner).map(|(uid, _)| uid), None)?;
         if command.container.is_some() {
             // Make the file writable for all, because the container's entrypoint may switch to another user.
             // Other users of the host cannot reach the file.

@@ -9,6 +9,7 @@ use rashomon_process::Unsupported;
 use rashomon_process::clock::Clock;
 use rashomon_process::config::NodeConfig;
 use rashomon_process::control::{ClockState, NodeCounters, Order, Report};
+use rashomon_process::guest::{self, Request};
 
 use super::clock::ProgramClock;
 use super::filter::{Event, Filter};
@@ -117,7 +118,12 @@ impl MachineFaults {
     }
 
     fn set_clock(&mut self, wall: WallClock) {
-        match self.clock.set(wall.clone()) {
+        let result = if guest::is_active() {
+            Request::SetClock { wall: wall.clone(), run: self.run }.send().map(drop)
+        } else {
+            self.clock.set(wall.clone())
+        };
+        match result {
             Ok(()) => {}
             Err(error) if wall.is_correct() => {
                 log!("the program is ended, since its clock stays wrong: {error}");
@@ -135,5 +141,7 @@ impl MachineFaults {
 fn counters(syncs: &Filter, clock: &ProgramClock) -> NodeCounters {
     let failed_syncs = syncs.failed();
     let (syncs, slow_syncs) = syncs.counts();
-    NodeCounters { syncs, slow_syncs, failed_syncs, clock_reads: clock.reads(), ..NodeCounters::default() }
+    let clock_reads =
+        if guest::is_active() { Request::WrongReadings.send().unwrap_or(0) } else { clock.reads() };
+    NodeCounters { syncs, slow_syncs, failed_syncs, clock_reads, ..NodeCounters::default() }
 }

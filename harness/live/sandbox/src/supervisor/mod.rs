@@ -44,7 +44,7 @@ use rustix::process::{
     pidfd_open, set_child_subreaper, set_parent_process_death_signal, setpgid, wait, waitid,
 };
 
-use crate::line::{CommandLine, Entry, PROGRAM_VARIABLE, SDK_VARIABLE};
+use crate::line::{Account, CommandLine, Entry, PROGRAM_VARIABLE, SDK_VARIABLE};
 use crate::messages::{PipedProgram, SupervisedProgram, Traps};
 use faults::MachineFaults;
 use filter::{Filter, FuseDisks};
@@ -228,8 +228,8 @@ impl SupervisedProgram {
     fn prepare(&self) -> Result<(), String> {
         let owner = self.command.owner();
         let of_dir = |error: io::Error| format!("{}: {error}", self.dir.display());
-        if let Some(account) = &self.command.account {
-            std::os::unix::fs::lchown(&self.dir, Some(account.uid), Some(account.gid)).map_err(of_dir)?;
+        if let Some((uid, gid)) = self.command.account.as_ref().and_then(Account::owner) {
+            std::os::unix::fs::lchown(&self.dir, Some(uid), Some(gid)).map_err(of_dir)?;
         }
         let write = |file: &RenderedFile| {
             files::write(file, &self.dir, owner)

@@ -11,7 +11,8 @@ use rustix::io::{Errno, Result, retry_on_intr};
 use rustix::net::sockopt::{Timeout, socket_timeout};
 use rustix::process::{PidfdGetfdFlags, pidfd_getfd};
 
-use super::{Begun, Call, environment};
+use super::sockets::{self, tcp};
+use super::{Begun, Call, environment, returns};
 use crate::clock::Deadline;
 use crate::host::MAX_DATA;
 use crate::threads::{Answer, Awaited, Interruption, Rest, Thread, Wait};
@@ -36,6 +37,10 @@ impl Watch {
     pub(super) fn readable(file: OwnedFd) -> Watch {
         Watch { file, events: PollFlags::IN | FAILURES }
     }
+
+    pub(super) fn writable(file: OwnedFd) -> Watch {
+        Watch { file, events: PollFlags::OUT | FAILURES }
+    }
 }
 
 impl Scheduler {
@@ -50,23 +55,36 @@ impl Scheduler {
     }
 }
 
-pub(super) fn is_any_ready(watches: &[Watch]) -> Result<bool> {
+/// Whether each of these descriptors is ready.
+fn readiness<'a>(watches: impl Iterator<Item = &'a Watch> + Clone) -> Result<Vec<bool>> {
     let mut polled: Vec<PollFd<'_>> =
-        watches.iter().map(|watch| PollFd::new(&watch.file, watch.events)).collect();
+        watches.clone().map(|watch| PollFd::new(&watch.file, watch.events)).collect();
     retry_on_intr(|| rustix::event::poll(&mut polled, Some(&Timespec::default())))?;
-    Ok(polled.iter().zip(watches).any(|(polled, watch)| polled.revents().intersects(watch.events)))
+    Ok(polled.iter().zip(watches).map(|(polled, watch)| polled.revents().intersects(watch.events)).collect())
+}
+
+pub(super) fn is_any_ready(watches: &[Watch]) -> Result<bool> {
+    Ok(readiness(watches.iter())?.contains(&true))
 }
 
 /// Wakes the threads that wait for a descriptor that is ready. Returns whether there are any.
 pub(crate) fn wake_ready(threads: &mut [Thread]) -> Result<bool> {
-    let mut is_any_woken = false;
-    for wait in threads.iter_mut().filter_map(Thread::wait_mut) {
-        if let Awaited::Descriptors(watches) = &wait.awaited {
-            wait.is_woken = wait.is_woken || is_any_ready(watches)?;
-            is_any_woken |= wait.is_woken;
+    let are_ready = readiness(threads.iter().flat_map(watches_of))?;
+    let mut rest = &are_ready[..];
+    for thread in threads {
+        let own = rest.split_off(..watches_of(thread).len()).expect("each watch was polled");
+        if let Some(wait) = thread.wait_mut() {
+            wait.is_woken |= own.contains(&true);
         }
     }
-    Ok(is_any_woken)
+    Ok(are_ready.contains(&true))
+}
+
+fn watches_of(thread: &Thread) -> &[Watch] {
+    match thread.active_wait() {
+        Some(Wait { awaited: Awaited::Descriptors(watches), .. }) => watches,
+        _ => &[],
+    }
 }
 
 pub(super) fn read(scheduler: &mut Scheduler, call: Call) -> Begun {
@@ -86,6 +104,13 @@ pub(super) fn recvmsg(scheduler: &mut Scheduler, call: Call) -> Begun {
     receive(scheduler, call, call.int(2), || Err(Errno::INVAL))
 }
 
+/// Only an emulated socket needs this call to be parked, since it must report a reset.
+pub(super) fn splice(scheduler: &mut Scheduler, call: Call) -> Begun {
+    let Some((id, file)) = tcp::find(scheduler, call)? else { return Ok(Answer::Pass.into()) };
+    let may_wait = call.argument(5) as u32 & libc::SPLICE_F_NONBLOCK == 0;
+    tcp::read(scheduler, id, file, if may_wait { 0 } else { libc::MSG_DONTWAIT })
+}
+
 /// `buffer` returns the address and the length for random bytes.
 fn receive(
     scheduler: &mut Scheduler,
@@ -95,27 +120,46 @@ fn receive(
 ) -> Begun {
     let file = scheduler.descriptor(call.process, call.int(0))?;
     let status = fstat(&file)?;
-    let timeout = match FileType::from_raw_mode(status.st_mode) {
-        FileType::RegularFile | FileType::Directory => return Ok(Answer::Pass.into()),
+    match FileType::from_raw_mode(status.st_mode) {
+        FileType::RegularFile | FileType::Directory => Ok(Answer::Pass.into()),
         // These are /dev/random and /dev/urandom.
         FileType::CharacterDevice if [makedev(1, 8), makedev(1, 9)].contains(&status.st_rdev) => {
             let [address, length] = buffer()?;
-            return environment::fill_randomly(scheduler, call, address, length);
+            environment::fill_randomly(scheduler, call, address, length)
         }
-        FileType::Socket => socket_timeout(&file, Timeout::Recv)?,
-        _ => None,
-    };
+        FileType::Socket => match &scheduler.network {
+            Some(network) if let Some(id) = network.find_socket(status.st_ino) => {
+                tcp::read(scheduler, id, file, flags)
+            }
+            // It does not block, and the switch waits elsewhere.
+            Some(network) if network.find_device(status.st_ino).is_some() => Ok(Answer::Pass.into()),
+            _ => await_input(scheduler, file, true, flags, Answer::Execute),
+        },
+        _ => await_input(scheduler, file, false, flags, Answer::Execute),
+    }
+}
+
+/// Waits until a file is readable, unless its mode or these flags of `recv` forbid that.
+pub(super) fn await_input(
+    scheduler: &Scheduler,
+    file: OwnedFd,
+    is_socket: bool,
+    flags: i32,
+    answer: Answer,
+) -> Begun {
     let mode = fcntl_getfl(&file)?;
     if mode & OFlags::ACCMODE == OFlags::WRONLY {
         return Err(Errno::BADF.into());
     }
+    let may_wait = !mode.contains(OFlags::NONBLOCK) && flags & libc::MSG_DONTWAIT == 0;
+    let timeout = if is_socket && may_wait { socket_timeout(&file, Timeout::Recv)? } else { None };
     let awaited = Awaited::Descriptors(vec![Watch::readable(file)]);
-    if mode.contains(OFlags::NONBLOCK) || flags & libc::MSG_DONTWAIT != 0 {
-        return Ok(without_waiting(awaited));
+    if !may_wait {
+        return Ok(Wait { at_deadline: answer, when_ready: answer, ..without_waiting(awaited) });
     }
     let interruption = if timeout.is_some() { Interruption::Fails } else { Interruption::Restarts };
     let wait = Wait::new(awaited, timeout.map(|time| scheduler.clock.after(time)), interruption);
-    Ok(Wait { at_deadline: Answer::Fail(Errno::AGAIN), ..wait })
+    Ok(Wait { at_deadline: Answer::Fail(Errno::AGAIN), when_ready: answer, ..wait })
 }
 
 /// A call that only asks whether an event has happened. It is a short wait, so that polling lets time pass.
@@ -124,8 +168,26 @@ pub(super) fn without_waiting(awaited: Awaited) -> Wait {
 }
 
 pub(super) fn write(scheduler: &mut Scheduler, call: Call) -> Begun {
+    send(scheduler, call, 0)
+}
+
+/// A write with these flags of `send`.
+pub(super) fn send(scheduler: &mut Scheduler, call: Call, flags: i32) -> Begun {
     let file = scheduler.descriptor(call.process, call.int(0))?;
-    if fstat(&file)?.st_dev != scheduler.data.device {
+    let status = fstat(&file)?;
+    if let Some(network) = &mut scheduler.network
+        && FileType::from_raw_mode(status.st_mode) == FileType::Socket
+    {
+        if let Some(id) = network.find_socket(status.st_ino) {
+            return tcp::write(scheduler, id, file, flags);
+        }
+        if let Some(machine) = network.find_device(status.st_ino) {
+            network.deliver(machine, call.read(call.argument(1), usize::from(call.argument(2) as u16))?);
+            return returns(call.argument(2).cast_signed());
+        }
+        sockets::check_peer(scheduler, call, &file)?;
+    }
+    if status.st_dev != scheduler.data.device || scheduler.is_harness(call.process) {
         return Ok(Answer::Pass.into());
     }
     let disk = fstatvfs(&file)?;
@@ -137,7 +199,10 @@ pub(super) fn write(scheduler: &mut Scheduler, call: Call) -> Begun {
     Ok(if scheduler.choices.random_ratio(1, 4) { scheduler.disk_delay() } else { Answer::Execute.into() })
 }
 
-pub(super) fn fsync(scheduler: &mut Scheduler, _: Call) -> Begun {
+pub(super) fn fsync(scheduler: &mut Scheduler, call: Call) -> Begun {
+    if scheduler.is_harness(call.process) {
+        return Ok(Answer::Pass.into());
+    }
     scheduler.syncs += 1;
     Ok(scheduler.disk_delay())
 }

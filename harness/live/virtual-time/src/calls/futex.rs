@@ -44,7 +44,8 @@ pub(super) fn futex(scheduler: &mut Scheduler, call: Call) -> Begun {
         }
         libc::FUTEX_WAIT_BITSET => {
             let is_wall = call.int(1) & libc::FUTEX_CLOCK_REALTIME != 0;
-            let deadline = call.timeout(3)?.map(if is_wall { Deadline::Wall } else { Deadline::Monotonic });
+            let clock = if is_wall { libc::CLOCK_REALTIME } else { libc::CLOCK_MONOTONIC };
+            let deadline = call.timeout(3)?.map(|reading| scheduler.clock.deadline(clock, reading));
             wait(scheduler, call, call.int(5), deadline)
         }
         // The kernel wakes one thread even if the caller asks for none.

@@ -11,9 +11,10 @@ pub(crate) mod descriptors;
 mod environment;
 mod files;
 pub(crate) mod futex;
+mod guest;
 pub(crate) mod processes;
-mod signals;
-mod sockets;
+pub(crate) mod signals;
+pub(crate) mod sockets;
 mod time;
 pub(crate) mod timers;
 
@@ -25,6 +26,7 @@ use crate::{Obstacle, Scheduler};
 pub(crate) use call::Call;
 use call::TimeFormat;
 pub(crate) use processes::patch;
+use sockets::{options, tcp};
 
 /// `clone`, `vfork` and `clone3`.
 pub(crate) const FORKS: [i64; 3] = [56, 58, 435];
@@ -39,10 +41,26 @@ enum Refusal {
     Obstacle(Obstacle),
 }
 
+impl Refusal {
+    fn answer(self) -> Result<Answer, Obstacle> {
+        match self {
+            Refusal::Fails(errno) => Ok(Answer::Fail(errno)),
+            Refusal::Obstacle(obstacle) => Err(obstacle),
+        }
+    }
+}
+
 impl From<Errno> for Refusal {
     fn from(errno: Errno) -> Refusal {
         match errno {
-            Errno::FAULT | Errno::INVAL | Errno::BADF => Refusal::Fails(errno),
+            Errno::FAULT
+            | Errno::INVAL
+            | Errno::BADF
+            | Errno::ADDRINUSE
+            | Errno::ADDRNOTAVAIL
+            | Errno::AFNOSUPPORT
+            | Errno::CONNREFUSED
+            | Errno::NETUNREACH => Refusal::Fails(errno),
             _ => Refusal::Obstacle(errno.into()),
         }
     }
@@ -86,6 +104,7 @@ const TABLE: &[Entry] = &[
     entry(19, descriptors::readv),
     entry(45, descriptors::recvfrom),
     entry(47, descriptors::recvmsg),
+    entry(275, descriptors::splice),
     entry(1, descriptors::write).only_if(NO_STANDARD_STREAM),
     entry(18, descriptors::write).only_if(NO_STANDARD_STREAM), // pwrite64
     entry(20, descriptors::write).only_if(NO_STANDARD_STREAM), // writev
@@ -104,6 +123,7 @@ const TABLE: &[Entry] = &[
     entry(5, files::fstat),
     entry(262, files::stat_at), // newfstatat
     entry(332, files::stat_at), // statx
+    entry(285, files::fallocate),
     // Time.
     entry(24, time::sched_yield),
     entry(35, time::nanosleep),
@@ -155,13 +175,20 @@ const TABLE: &[Entry] = &[
     entry(204, environment::sched_getaffinity),
     entry(334, environment::rseq),
     entry(425, environment::io_uring_setup),
+    // Sockets.
     entry(41, sockets::socket),
+    entry(49, sockets::bind),
     entry(42, sockets::connect),
     entry(44, sockets::sendto),
     entry(46, sockets::sendmsg).only_if(NO_STANDARD_STREAM),
-    entry(307, sockets::sendmsg), // sendmmsg
-    entry(49, sockets::bind),
-    entry(50, sockets::bind), // listen
+    entry(307, sockets::sendmmsg),
+    entry(50, tcp::listen),
+    entry(43, tcp::accept),
+    entry(288, tcp::accept4),
+    entry(51, tcp::getsockname),
+    entry(52, tcp::getpeername),
+    entry(54, options::setsockopt),
+    entry(55, options::getsockopt),
 ];
 
 /// The rules of the seccomp filter.
@@ -173,10 +200,16 @@ pub(crate) fn rules() -> Vec<Rule> {
 /// Lets a call take effect, as far as it does before its wait.
 pub(crate) fn begin(scheduler: &mut Scheduler, call: Call) -> Result<Wait, Obstacle> {
     let entry = TABLE.iter().find(|entry| entry.number == call.pending.call);
-    match (entry.expect("the filter parks only the calls of the table").begin)(scheduler, call) {
-        Ok(wait) => Ok(wait),
-        Err(Refusal::Fails(errno)) => Ok(Answer::Fail(errno).into()),
-        Err(Refusal::Obstacle(obstacle)) => Err(obstacle),
+    (entry.expect("the filter parks only the calls of the table").begin)(scheduler, call)
+        .or_else(|refusal| refusal.answer().map(Wait::from))
+}
+
+/// The answer that the kernel gets, for one that depends on the moment of the turn.
+pub(crate) fn decide(scheduler: &mut Scheduler, call: Call, answer: Answer) -> Result<Answer, Obstacle> {
+    match answer {
+        Answer::Signal => Ok(signals::deliver(scheduler, call)),
+        Answer::Complete(completion) => tcp::complete(scheduler, call, completion).or_else(Refusal::answer),
+        other => Ok(other),
     }
 }
 
@@ -188,7 +221,7 @@ pub(crate) fn finish(scheduler: &Scheduler, call: Call, wait: &Wait) -> Result<O
         Awaited::Turn | Awaited::Futex(_) | Awaited::Signal(_) => false,
     };
     let answer = if has_happened {
-        Answer::Execute
+        wait.when_ready
     } else if wait.has_expired(&scheduler.clock) {
         wait.at_deadline
     } else if let Some(answer) = signals::interruption(scheduler, call, wait)? {

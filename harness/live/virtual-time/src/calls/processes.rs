@@ -1,17 +1,23 @@
 //! Calls that start, end and wait for threads and processes.
 
-use std::io;
+use std::os::unix::fs::MetadataExt;
 use std::sync::LazyLock;
+use std::time::Duration;
+use std::{fs, io};
 
 use rand::RngExt;
-use rashomon_linux::doing;
 use rashomon_linux::vdso::virtual_clock::Patch;
+use rashomon_linux::{doing, tree};
 use rustix::fs::{OFlags, fcntl_getfl};
 
 use super::descriptors::{Watch, without_waiting};
 use super::{Begun, Call};
 use crate::threads::{Answer, Awaited, Interruption, Wait};
 use crate::{Obstacle, Scheduler, inspect};
+
+/// The longest time that a guest needs to start a program. Nodes that start at one instant would have their
+/// timeouts at the same instants.
+const START_DELAY: Duration = Duration::from_millis(20);
 
 /// The children that a call waits for. Ids are those that the program sees.
 #[derive(Clone, Copy, Debug)]
@@ -25,12 +31,16 @@ pub(crate) enum Children {
 impl Children {
     /// Whether the real call returns at once: one of the children has ended, or there is none.
     pub(super) fn can_be_reaped(self, scheduler: &Scheduler, parent: u32) -> bool {
+        let Some(own) = scheduler.process(parent) else { return true };
+        if let Children::One(id) = self {
+            let child = scheduler.processes.iter().find(|other| own.id_of(other) == Some(id));
+            return child
+                .is_none_or(|child| tree::parent(child.id.cast_signed()) != Some(parent.cast_signed()));
+        }
         let group = |process| inspect::inner_id(inspect::status(process)?.nspgid.as_ref());
         let is_meant = |child: &u32| match self {
-            Children::All => true,
-            Children::One(id) => inspect::status(*child)
-                .is_some_and(|status| inspect::inner_id(status.nspid.as_ref()) == Some(id)),
             Children::Group(id) => group(*child) == id.or_else(|| group(parent)),
+            Children::All | Children::One(_) => true,
         };
         let all = scheduler.threads_of(parent).flat_map(|thread| inspect::children(thread.id));
         let children: Vec<u32> = all.filter(is_meant).collect();
@@ -116,9 +126,20 @@ pub(crate) fn patch() -> io::Result<&'static Patch> {
 /// Every runtime makes this call after `exec`, before it reads a clock or its first random bytes.
 pub(super) fn arch_prctl(scheduler: &mut Scheduler, call: Call) -> Begun {
     let install = patch().and_then(|patch| patch.install(call.thread, || scheduler.entropy.random()));
-    if install.map_err(doing("replacing its clocks")).map_err(Obstacle::Io)? {
-        scheduler.threads.retain(|thread| thread.process != call.process || thread.id == call.thread);
-        scheduler.timers.remove_posix_timers(call.process);
+    if !install.map_err(doing("replacing its clocks")).map_err(Obstacle::Io)? {
+        return Ok(Answer::Pass.into());
+    }
+    scheduler.threads.retain(|thread| thread.process != call.process || thread.id == call.thread);
+    scheduler.timers.remove_posix_timers(call.process);
+    if scheduler.is_harness(call.process) && !runs_own_executable(call.thread) {
+        scheduler.process_mut(call.process).expect("it is the harness").is_harness = false;
+        let delay = scheduler.choices.random_range(Duration::ZERO..START_DELAY);
+        return Ok(Wait::delayed(Answer::Execute, scheduler.clock.after(delay)));
     }
     Ok(Answer::Pass.into())
+}
+
+fn runs_own_executable(thread: u32) -> bool {
+    let identity = |path: &str| fs::metadata(path).ok().map(|file| (file.dev(), file.ino()));
+    identity(&format!("/proc/{thread}/exe")) == identity("/proc/self/exe")
 }

@@ -1,5 +1,6 @@
 //! Sleeps, and the calls that read a clock without the vDSO.
 
+use rashomon_linux::guest::REQUEST;
 use rashomon_linux::vdso::virtual_clock::PAGE_REQUEST;
 
 use super::call::TimeFormat::{Timespec, Timeval};
@@ -29,7 +30,7 @@ pub(super) fn clock_nanosleep(scheduler: &mut Scheduler, call: Call) -> Begun {
     Ok(if call.int(1) & libc::TIMER_ABSTIME == 0 {
         sleep(scheduler.clock.after(time), call.pointer(3))
     } else {
-        sleep(Deadline::on(call.int(0), time), None)
+        sleep(scheduler.clock.deadline(call.int(0), time), None)
     })
 }
 
@@ -41,6 +42,9 @@ fn sleep(deadline: Deadline, rest: Option<u64>) -> Wait {
 }
 
 pub(super) fn clock_gettime(scheduler: &mut Scheduler, call: Call) -> Begun {
+    if call.int(0) == REQUEST.cast_signed() {
+        return super::guest::request(scheduler, call);
+    }
     if call.int(0) == PAGE_REQUEST.cast_signed() {
         return returns(
             scheduler.observer.add_descriptor(call.pending, scheduler.clock.page(), true)?.into(),

@@ -11,6 +11,7 @@ use rustix::process::{Signal, pidfd_send_signal};
 use rustix::time::{Itimerspec, TimerfdTimerFlags, Timespec};
 
 use super::call::TimeFormat;
+use super::signals::Sent;
 use super::{Begun, Call, descriptors, returns, unsupported};
 use crate::clock::{Clock, Deadline};
 use crate::{Obstacle, Scheduler, inspect};
@@ -132,7 +133,7 @@ impl Timer {
     }
 
     fn set(&mut self, clock: &Clock, [interval, time]: [Duration; 2], is_absolute: bool) {
-        let deadline = if is_absolute { Deadline::on(self.clock, time) } else { clock.after(time) };
+        let deadline = if is_absolute { clock.deadline(self.clock, time) } else { clock.after(time) };
         (self.deadline, self.interval, self.overrun) = ((!time.is_zero()).then_some(deadline), interval, 0);
     }
 
@@ -159,12 +160,15 @@ impl Scheduler {
                 _ if count == 0 => {}
                 Kind::Alarm => {
                     pidfd_send_signal(&self.process(process).ok_or(Errno::SRCH)?.pidfd, Signal::ALARM)?;
-                    self.has_new_signals = true;
+                    self.signals.push(Sent::new(process, libc::SIGALRM));
                 }
                 Kind::Posix(None) => {}
                 Kind::Posix(Some(Notification { signal, thread, value })) => {
                     // The thread may have ended.
-                    self.has_new_signals |= send_signal(process, thread, signal, id, value).is_ok();
+                    if send_signal(process, thread, signal, id, value).is_ok() {
+                        self.signals
+                            .push(Sent { is_for_thread: thread.is_some(), ..Sent::new(process, signal) });
+                    }
                 }
                 Kind::Descriptor(number) => match self.find_descriptor(process, number, id) {
                     Some(file) => {

@@ -34,6 +34,7 @@ pub(super) struct Launch {
     /// The variables that differ from those of the harness. `None` removes one.
     pub(super) environment: Vec<(OsString, Option<OsString>)>,
     pub(super) folder: Option<PathBuf>,
+    pub(super) is_guest: bool,
 }
 
 /// A number, or the text of an error. The first reply follows no order, and comes with the host's folder.

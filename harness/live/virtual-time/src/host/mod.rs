@@ -13,11 +13,13 @@ use std::process::{Child, Command, ExitStatus, Stdio};
 use std::sync::LazyLock;
 use std::time::{Duration, SystemTime};
 
-use rashomon_core::Seed;
+use rashomon_core::{DurationRange, Seed};
 use rashomon_linux::mount::path_of;
 use rashomon_process::subprocess::Subprocess;
 use rustix::net::{AddressFamily, Shutdown, SocketFlags, SocketType, shutdown, socketpair};
+use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 
+use crate::network::Network;
 use crate::{Clocks, Obstacle, Progress, Scheduler, Streams, calls};
 use channel::{Channel, Launch, Order, Reply};
 pub use server::serve;
@@ -25,7 +27,9 @@ pub use server::serve;
 /// A folder in memory that the programs of one host share. It is empty at first.
 pub const FOLDER: &str = "/dev/shm";
 /// How many bytes the files in that folder may have.
-pub(crate) const MAX_DATA: u64 = 512 << 20;
+pub(crate) const MAX_DATA: u64 = 2 << 30;
+
+const OPEN_FILES: u64 = 16_384;
 
 /// The file system of that folder.
 #[derive(Clone, Copy, Debug)]
@@ -55,6 +59,10 @@ impl Host {
     /// Creates the namespaces. An error says what this machine lacks.
     pub fn start() -> io::Result<Host> {
         calls::patch()?;
+        // We have a descriptor for each socket and each waiting thread of all runs. Programs inherit the limit.
+        let Rlimit { current, maximum } = getrlimit(Resource::Nofile);
+        let current = current.map(|current| current.max(OPEN_FILES.min(maximum.unwrap_or(u64::MAX))));
+        setrlimit(Resource::Nofile, Rlimit { current, maximum })?;
         let created = SystemTime::now();
         let (own, other) =
             socketpair(AddressFamily::UNIX, SocketType::SEQPACKET, SocketFlags::CLOEXEC, None)?;
@@ -80,6 +88,27 @@ impl Host {
 
     /// Starts a program with these standard streams. It does nothing until it is [run](Scheduler::run).
     pub fn spawn(&self, command: &Command, streams: &[OwnedFd; 3], seed: Seed) -> io::Result<Scheduler> {
+        self.launch(command, streams, None, seed)
+    }
+
+    /// Like [`Host::spawn`], for a [guest](rashomon_process::guest) whose packets have this latency.
+    pub fn spawn_guest(
+        &self,
+        command: &Command,
+        streams: &[OwnedFd; 3],
+        latency: DurationRange,
+        seed: Seed,
+    ) -> io::Result<Scheduler> {
+        self.launch(command, streams, Some(Network::new(latency, seed.split("network"))?), seed)
+    }
+
+    fn launch(
+        &self,
+        command: &Command,
+        streams: &[OwnedFd; 3],
+        network: Option<Network>,
+        seed: Seed,
+    ) -> io::Result<Scheduler> {
         let launch = Launch {
             program: command.get_program().to_owned(),
             arguments: command.get_args().map(Into::into).collect(),
@@ -88,10 +117,11 @@ impl Host {
                 .map(|(name, value)| (name.into(), value.map(Into::into)))
                 .collect(),
             folder: command.get_current_dir().map(Into::into),
+            is_guest: network.is_some(),
         };
         self.server.channel.send(&Order::Start(launch), &streams.each_ref().map(AsFd::as_fd))?;
         let (id, listener) = self.server.reply_with_descriptor()?;
-        let mut program = Scheduler::new(listener.into(), id, self.data, seed)?;
+        let mut program = Scheduler::new(listener.into(), id, self.data, network, seed)?;
         program.settle(&mut NoStreams).map_err(io::Error::other)?;
         Ok(program)
     }
@@ -158,7 +188,9 @@ fn try_out() -> Result<(), Obstacle> {
     Err(io::Error::other(format!("`sleep` has ended after {now:?} instead of an hour, with {status}")).into())
 }
 
-struct NoStreams;
+/// The streams of a program whose caller has no pipes.
+#[derive(Debug)]
+pub struct NoStreams;
 
 impl Streams for NoStreams {
     fn transfer(&mut self) -> Result<bool, Obstacle> {

@@ -152,6 +152,9 @@ fn execute(channel: &Channel<Stdin>, launch: Launch, streams: Vec<OwnedFd>) -> i
     if let Some(folder) = launch.folder {
         command.current_dir(folder);
     }
+    if launch.is_guest {
+        namespace::own_network().map_err(doing("creating a network namespace"))?;
+    }
     // A signal for the group of one program must not reach the others.
     setsid()?;
     let observer = Observer::install(&calls::rules()).map_err(doing("installing a seccomp filter"))?;

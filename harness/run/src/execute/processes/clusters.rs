@@ -19,7 +19,7 @@ use rashomon_verdict::thresholds::MAX_CONTROL_RUNS;
 use rashomon_verdict::{InjectedFault, clusters};
 
 use crate::budget::final_waits;
-use crate::execute::{FinishedRun, RunError, Settings, no_first_start_crash};
+use crate::execute::{FinishedRun, RunError, Settings, Source, no_first_start_crash};
 use crate::progress::{Event, Logged, Observer};
 
 /// Maximum number of fresh clusters for a plan with random faults, which may hit the same known failure
@@ -48,7 +48,14 @@ pub fn live(
     let ends_with_first_start = settings.search.is_none() && postpones_first_start(plan);
     let mut owes_first_start = ends_with_first_start;
     loop {
-        match super::live::run(&current, MAX_CONTROL_RUNS, None, settings, observer, interrupted) {
+        match super::live::run(
+            Source::Plan(&current),
+            MAX_CONTROL_RUNS,
+            None,
+            settings,
+            observer,
+            interrupted,
+        ) {
             Ok(mut run) => {
                 if run.verdict.is_cut_short {
                     run.facts.record.learned.avoided = to_avoid(&run);

@@ -14,7 +14,7 @@ use rashomon_verdict::trials::TrialSpan;
 use rashomon_verdict::{CONTROL_RUN, Facts};
 
 use crate::budget::{TimeBudget, final_waits, wrap_up};
-use crate::execute::Settings;
+use crate::execute::{Settings, Source};
 use crate::progress::{Event, Observer, Phase};
 
 /// The time without a fault before the first trial that is repeated.
@@ -91,7 +91,14 @@ pub(in crate::execute) fn run(
     observer.event(&Event::Waiting(&text));
     let settings =
         Settings { out: folder.path().join(CONTROL_RUN), is_control_run: true, budget, ..settings.clone() };
-    match super::live::run(plan, repeats - 1, None, &settings, &mut Waits(observer), interrupted) {
+    match super::live::run(
+        Source::Plan(plan),
+        repeats - 1,
+        None,
+        &settings,
+        &mut Waits(observer),
+        interrupted,
+    ) {
         Ok(control) => {
             original.control_run = Some(control.folder.id());
             Some(control.verdict)

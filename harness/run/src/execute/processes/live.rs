@@ -35,17 +35,18 @@ pub fn shell(
     interrupted: &AtomicBool,
 ) -> Result<FinishedRun, RunError> {
     let shell = Shell::new(console, Language::of(plan));
-    run(plan, 0, Some(shell), settings, &mut Logged(observer, plan.system.names()), interrupted)
+    run(Source::Plan(plan), 0, Some(shell), settings, &mut Logged(observer, plan.system.names()), interrupted)
 }
 
 pub(super) fn run(
-    plan: &Plan,
+    source: Source<'_>,
     repeats: u8,
     shell: Option<Shell>,
     settings: &Settings,
     observer: &mut dyn Observer,
     interrupted: &AtomicBool,
 ) -> Result<FinishedRun, RunError> {
+    let plan = &source.interpreter_plan();
     let lease = match plan.system.kind.program() {
         Some(program) => {
             PodLease::acquire(program, interrupted, &mut |text| observer.event(&Event::Waiting(text)))
@@ -56,7 +57,7 @@ pub(super) fn run(
     let folder = RunFolder::create_fresh(&settings.out, &plan.system.name)?;
     settings.search.iter().for_each(|search| search.observe_folder(&folder));
     rashomon_user_text::secrets::keep_path(&settings.out.join(&plan.system.name));
-    let _log = settings.host.is_real().then(|| start_log(&folder)).transpose()?;
+    let _log = settings.host.has_processes().then(|| start_log(&folder)).transpose()?;
     let links = links(plan, &folder, settings)?;
     let custom = plan.system.kind.program().and_then(|program| {
         CustomTest::new(program, &plan.workload, folder.path(), &links.paths, &settings.executable)
@@ -84,65 +85,72 @@ pub(super) fn run(
         follower = Follower::new(observer, checkers, !may_be_known, &rules, &settings.host);
         &mut follower
     };
-    let outcome =
-        execute(Source::Plan(plan), subject, folder, settings, observer, interrupted, |folder, trace| {
-            if let Host::Virtual(host) = &settings.host {
-                return host.start(plan);
-            }
-            let (system, program) = match &plan.system.kind {
-                SystemKind::Reference(system) | SystemKind::ReferenceAsBlackBox(system) => {
-                    (Some(system), None)
-                }
-                SystemKind::Program { program, .. } => (None, Some(program)),
-                SystemKind::Service => unreachable!("a service has a world of its own"),
-            };
-            let parse_probe =
-                system.map_or(AnyProbe::parse::<()> as ProbeParser, |system| system.parse_probe);
-            let maelstrom = program.and_then(|program| program.client.maelstrom());
-            let run = fresh_id(plan);
-            let name = &plan.system.name;
-            let folder = folder.to_owned();
-            let config = Config::named(name, parse_probe, plan.nodes, plan.seed, run, folder);
-            let policy = Policy { sessions: plan.system.sessions, ..Policy::default() };
-            let (policy, ready_timeout) = program.map_or((policy, config.ready_timeout), |program| {
-                let timeout = maelstrom.map_or(program.timeout, |client| client.timeout(&plan.workload));
-                (Policy::for_program(timeout, plan.retry_interval()), program.start_timeout)
-            });
-            let disk = (program.is_some() && needs_own_disk(plan, &kinds)).then_some(plan.disk);
-            let config = Config {
-                bugs: plan.bugs.clone(),
-                options: plan.options.clone(),
-                program: program.cloned(),
-                plain_paths: links.paths.clone(),
-                disk,
-                traps: if program.is_some() { traps(plan, &kinds, disk) } else { Traps::ALL },
-                kinds: kinds.iter().copied().collect(),
-                lease: lease.clone(),
-                time_limit: if is_shell { Duration::MAX } else { plan.time_limit },
-                start_by: settings
-                    .budget
-                    .left()
-                    .and_then(|left| Instant::now().checked_add(left.saturating_sub(SHUTDOWN))),
-                copies_data: plan.measure.is_none(),
-                first_read,
-                policy,
-                ready_timeout,
-                crash_points: plan.nemesis.has_crash_points(),
-                tracked_roles: tracked_roles(plan, &kinds, !settings.no_trace),
-                defers_setup: plan.crashes_in_first_start(),
-                fabric: plan.fabric,
-                keep_packets: settings.keep_packets,
-                executable: settings.executable.clone(),
-                tracer: super::tracer::start(trace, system),
-                reference: system.copied(),
-                roles: plan.system.has_whole_messages().then(|| plan.roles()),
-                // Maelstrom's clients ask only one node, and its limit of availability counts on that.
-                retries: maelstrom.is_none() || plan.availability.is_none(),
-                pipes: maelstrom.map(|client| pipes::Settings::new(client, &plan.workload, settings.shown)),
-                ..config
-            };
-            Ok(Box::new(LiveWorld::start_unless(config, interrupted)?))
+    let outcome = execute(source, subject, folder, settings, observer, interrupted, |folder, trace| {
+        if let Host::Virtual(host) = &settings.host {
+            return host.start(plan);
+        }
+        let (system, program) = match &plan.system.kind {
+            SystemKind::Reference(system) | SystemKind::ReferenceAsBlackBox(system) => (Some(system), None),
+            SystemKind::Program { program, .. } => (None, Some(program)),
+            SystemKind::Service => unreachable!("a service has a world of its own"),
+        };
+        let parse_probe = system.map_or(AnyProbe::parse::<()> as ProbeParser, |system| system.parse_probe);
+        let maelstrom = program.and_then(|program| program.client.maelstrom());
+        let run = fresh_id(plan);
+        let name = &plan.system.name;
+        let folder = folder.to_owned();
+        let config = Config::named(name, parse_probe, plan.nodes, plan.seed, run, folder);
+        let policy = Policy { sessions: plan.system.sessions, ..Policy::default() };
+        let (policy, ready_timeout) = program.map_or((policy, config.ready_timeout), |program| {
+            let timeout = maelstrom.map_or(program.timeout, |client| client.timeout(&plan.workload));
+            (Policy::for_program(timeout, plan.retry_interval()), program.start_timeout)
         });
+        let is_real = settings.host.is_real();
+        let disk = (is_real && program.is_some() && needs_own_disk(plan, &kinds)).then_some(plan.disk);
+        let traps = match program {
+            // The scheduler has the only filter that a process may have.
+            Some(_) if !is_real => Traps::default(),
+            Some(_) => traps(plan, &kinds, disk),
+            None => Traps::ALL,
+        };
+        let config = Config {
+            bugs: plan.bugs.clone(),
+            options: plan.options.clone(),
+            program: program.cloned(),
+            plain_paths: links.paths.clone(),
+            disk,
+            traps,
+            kinds: kinds.iter().copied().collect(),
+            lease: lease.clone(),
+            time_limit: if is_shell { Duration::MAX } else { plan.time_limit },
+            start_by: settings
+                .budget
+                .left()
+                .and_then(|left| Instant::now().checked_add(left.saturating_sub(SHUTDOWN))),
+            copies_data: plan.measure.is_none(),
+            first_read,
+            policy,
+            ready_timeout,
+            crash_points: plan.nemesis.has_crash_points(),
+            tracked_roles: tracked_roles(plan, &kinds, !settings.no_trace),
+            defers_setup: plan.crashes_in_first_start(),
+            fabric: plan.fabric,
+            keep_packets: settings.keep_packets,
+            executable: settings.executable.clone(),
+            tracer: super::tracer::start(trace, system),
+            reference: system.copied(),
+            roles: plan.system.has_whole_messages().then(|| plan.roles()),
+            // Maelstrom's clients ask only one node, and its limit of availability counts on that.
+            retries: maelstrom.is_none() || plan.availability.is_none(),
+            pipes: maelstrom.map(|client| pipes::Settings::new(client, &plan.workload, settings.shown)),
+            ..config
+        };
+        let world = LiveWorld::start_unless(config, interrupted)?;
+        if !is_real {
+            super::guest::check_paths(&world)?;
+        }
+        Ok(Box::new(world))
+    });
     let outcome = outcome.inspect_err(|error| tracing::error!("{error}"))?;
     if outcome.verdict.valid == Validity::Valid && !settings.keep_data {
         remove_data(plan, &outcome.folder);
@@ -157,7 +165,7 @@ fn first_read(workload: &dyn Workload) -> Option<Body> {
 }
 
 fn links(plan: &Plan, run: &RunFolder, settings: &Settings) -> Result<Links, RunError> {
-    let Some(program) = plan.system.kind.program().filter(|_| settings.host.is_real()) else {
+    let Some(program) = plan.system.kind.program().filter(|_| settings.host.has_processes()) else {
         return Ok(Links::default());
     };
     Links::of_run(program, run.path(), &settings.executable)

@@ -4,6 +4,7 @@ mod assertions;
 mod clusters;
 pub(super) mod control_run;
 mod follow;
+pub(super) mod guest;
 mod live;
 mod live_world;
 mod log_matches;
@@ -14,6 +15,7 @@ mod tracer;
 use super::Subject;
 use crate::custom::CustomTest;
 pub use clusters::live;
+pub use guest::{check_simulation, serve_as_guest};
 pub use live::shell;
 pub use machine::{LOCAL_MACHINE, read_program};
 

@@ -25,12 +25,8 @@ use rashomon_system_file::{NodeAddresses, NodeContext, PlainPaths, Program, desc
 use rashomon_user_text::secrets;
 use rashomon_virtual_time::{Clocks, FOLDER, Host, Obstacle, Progress, Scheduler, Streams};
 
-/// What the monotonic clock of each node shows when a run begins.
-const UPTIME: Duration = Duration::from_hours(24);
-/// The wall clocks begin in the year after this time, at the start of 2030. Programs that seed their
-/// generator with the time thus draw other numbers for each seed.
-const FIRST_DATE: Duration = Duration::from_hours(525_960);
-const YEAR: Duration = Duration::from_hours(8760);
+use super::calendar::{self, UPTIME, YEAR};
+
 /// How many bytes may pass through the pipes of a node while no virtual time passes.
 const MAX_BURST: u64 = 256 << 20;
 /// The same for the number of messages and lines.
@@ -91,7 +87,7 @@ impl SimulatedProgram {
             program,
             settings,
             addresses: nodes.iter().map(|node| (*node, Ipv4Addr::LOCALHOST)).collect(),
-            date: FIRST_DATE + Duration::from_secs(seed.split("date").0 % YEAR.as_secs()),
+            date: calendar::date(seed),
             nodes: nodes.iter().map(|node| (*node, Node::default())).collect(),
             network: Network { router, attempts: BTreeMap::new(), replies_of_services: 0 },
             host,
