@@ -8,6 +8,7 @@ use rashomon_backends::{Backends, Node};
 use rashomon_core::{NodeId, Reason, SmallMap};
 use rashomon_process::clock::Clock;
 use rashomon_process::control::Report;
+use rashomon_process::guest;
 use rashomon_process::job::{Job, pause};
 use rashomon_process::logging::OrLog;
 use rashomon_process::notice::{Notice, Notices, OutputLine};
@@ -151,8 +152,9 @@ fn report_changes(check: &Check, cancelled: &AtomicBool, report: impl Fn(bool)) 
             passes = !passes;
             report(passes);
         }
-        // Run expensive checks less often, to leave CPU time for the nodes.
-        pause((start.elapsed() * 4).clamp(CHECK_INTERVAL, CHECK_INTERVAL * 8), cancelled);
+        // Run expensive checks less often, to leave CPU time for the nodes. Virtual time hides what they cost.
+        let least = if guest::is_active() { CHECK_INTERVAL * 4 } else { CHECK_INTERVAL };
+        pause((start.elapsed() * 4).clamp(least, CHECK_INTERVAL * 8), cancelled);
     }
 }
 

@@ -50,15 +50,18 @@ impl Poller {
     pub fn wait(&mut self, timeout: Option<Duration>, ready: &mut Vec<u64>) -> io::Result<()> {
         ready.clear();
         ready.append(&mut self.unfinished);
-        if ready.is_empty() && timeout != Some(Duration::ZERO) {
-            let timeout = timeout.and_then(|timeout| Timespec::try_from(timeout).ok());
+        let timeout = if ready.is_empty() { timeout } else { Some(Duration::ZERO) };
+        if let Some(timeout) = timeout.filter(|timeout| !timeout.is_zero()) {
+            let timeout = Timespec::try_from(timeout).ok();
             match poll(&mut [PollFd::new(self.poll.registry(), PollFlags::IN)], timeout.as_ref()) {
                 Ok(_) | Err(rustix::io::Errno::INTR) => {}
                 Err(error) => return Err(error.into()),
             }
         }
-        // This call does not wait, so no signal interrupts it.
-        self.poll.poll(&mut self.events, Some(Duration::ZERO))?;
+        match self.poll.poll(&mut self.events, timeout.map(|_| Duration::ZERO)) {
+            Err(error) if error.kind() == io::ErrorKind::Interrupted => return Ok(()),
+            result => result?,
+        }
         for token in self.events.iter().map(|event| event.token().0 as u64) {
             if !ready.contains(&token) {
                 ready.push(token);

@@ -51,6 +51,7 @@ impl Scheduler {
     pub(crate) fn settle(&mut self, streams: &mut dyn Streams) -> Result<(), Obstacle> {
         while self.birth.is_some() || !self.signals.is_empty() || self.threads.iter().any(Thread::is_running)
         {
+            self.has_had_turn = true;
             self.await_threads(streams)?;
             self.end_lingering()?;
             self.notice_signals()?;

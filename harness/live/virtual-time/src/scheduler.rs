@@ -89,6 +89,8 @@ pub struct Scheduler {
     pub(crate) refused: Option<&'static str>,
     /// The thread that had the last turn.
     last_thread: Option<u32>,
+    /// Whether any thread may have changed a descriptor since they were last polled.
+    pub(crate) has_had_turn: bool,
     has_started: bool,
     passes: u32,
     busy_quanta: u32,
@@ -124,6 +126,7 @@ impl Scheduler {
             syncs: 0,
             refused: None,
             last_thread: None,
+            has_had_turn: true,
             has_started: false,
             passes: 0,
             busy_quanta: 0,
@@ -173,8 +176,7 @@ impl Scheduler {
     }
 
     fn run_quantum(&mut self, streams: &mut dyn Streams) -> Result<Progress, Obstacle> {
-        self.update_network()?;
-        descriptors::wake_ready(&mut self.threads)?;
+        self.wake_at_start()?;
         loop {
             self.fire_timers()?;
             self.settle(streams)?;
@@ -191,18 +193,42 @@ impl Scheduler {
                 self.give_turn(position)?;
             } else {
                 streams.transfer()?;
-                self.update_network()?;
-                if !descriptors::wake_ready(&mut self.threads)? {
+                if !self.wake_after_turns()? {
                     return Ok(self.come_to_rest());
                 }
             }
         }
     }
 
+    /// Wakes the threads for which something has happened since the last quantum.
+    fn wake_at_start(&mut self) -> Result<(), Obstacle> {
+        let now = self.clock.now();
+        match &mut self.network {
+            Some(_) if self.has_had_turn => return self.wake_after_turns().map(drop),
+            Some(network) if network.deadline().is_some_and(|deadline| deadline <= now) => {
+                network.catch_up(now)?
+            }
+            // Nothing else reaches a guest, except for its interruption, which may be noticed later.
+            Some(_) => return Ok(()),
+            None => {}
+        }
+        Ok(descriptors::wake_ready(&mut self.threads).map(drop)?)
+    }
+
+    /// Wakes the threads for which the turns so far have made a descriptor ready. Returns whether there are any.
+    fn wake_after_turns(&mut self) -> Result<bool, Obstacle> {
+        if !std::mem::take(&mut self.has_had_turn) && self.network.is_some() {
+            return Ok(false);
+        }
+        self.update_network()?;
+        Ok(descriptors::wake_ready(&mut self.threads)?)
+    }
+
     /// Lets the calls that have just arrived take effect.
     fn begin_calls(&mut self) -> Result<(), Obstacle> {
         // A call can remove other threads.
         while let Some(call) = self.threads.iter().find_map(arrived_call) {
+            self.has_had_turn = true;
             self.show_clocks(call.process);
             let mut wait = calls::begin(self, call)?;
             self.passes = if wait.at_deadline == Answer::Pass { self.passes + 1 } else { 0 };

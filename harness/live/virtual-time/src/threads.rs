@@ -125,6 +125,10 @@ pub(crate) struct Wait {
     /// Whether the awaited event may have happened. Another thread can undo it before this one gets its turn.
     pub(crate) is_woken: bool,
     pub(crate) may_have_signal: bool,
+    /// Whether it stands for the time of a write or a sync.
+    pub(crate) is_for_disk: bool,
+    /// The deadline that the thread has asked for, if it dozes beyond that.
+    pub(crate) doze: Option<Deadline>,
 }
 
 impl Wait {
@@ -143,6 +147,8 @@ impl Wait {
             rest: None,
             is_woken,
             may_have_signal,
+            is_for_disk: false,
+            doze: None,
         }
     }
 

@@ -16,6 +16,7 @@ const NAME: &[u8] = b"runtime.cputicks\0";
 const RDTSC: [u8; 2] = [0x0f, 0x31];
 /// The first word of the table since Go 1.16, 1.18 and 1.20. `src/runtime/symtab.go` defines the formats.
 const VERSIONS: [u64; 3] = [0xffff_fffa, 0xffff_fff0, 0xffff_fff1];
+const MAX_TABLE: u64 = 256 << 20;
 
 /// The code of a `cputicks` that returns the result of the function at this address.
 pub(super) fn ticks_from(function: u64) -> Vec<u8> {
@@ -40,13 +41,16 @@ fn search(file: &File) -> Option<u64> {
         [".gopclntab", ".data.rel.ro.gopclntab"].iter().find_map(|name| program.section_by_name(name));
     let text = program.section_by_name(".text")?;
     let reads_counter = |address: &u64| {
-        let mut code = [0; 32];
+        let mut code = [0; 48];
         let offset = address.checked_sub(text.address()).zip(text.file_range());
         offset.is_some_and(|(offset, (start, _))| file.read_exact_at(&mut code, start + offset).is_ok())
             && code.array_windows().any(|bytes| *bytes == RDTSC)
     };
+    let (start, length) = table?.file_range().filter(|(_, length)| *length <= MAX_TABLE)?;
+    let mut table = vec![0; length as usize];
+    file.read_exact_at(&mut table, start).ok()?;
     // A wrapper for another calling convention has the same name.
-    let address = addresses(table?.data().ok()?)?.into_iter().find(reads_counter)?;
+    let address = addresses(&table)?.into_iter().find(reads_counter)?;
     Some(address.wrapping_sub(program.entry()))
 }
 

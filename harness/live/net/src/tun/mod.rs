@@ -11,7 +11,7 @@ mod access;
 mod counters;
 
 use std::fs::File;
-use std::io::{self, Read, Write};
+use std::io::{self, IoSlice, IoSliceMut, Read, Write};
 use std::net::Ipv4Addr;
 
 use mio::Interest;
@@ -21,6 +21,7 @@ use rashomon_process::guest::{self, Request};
 use rashomon_process::logging::OrLog;
 use rashomon_process::machine::{Machine, Pending};
 use rashomon_process::poller::Poller;
+use rustix::io::{ReadWriteFlags, preadv2, pwritev2};
 
 use crate::packet::Packet;
 use crate::ports::{Ports, Received};
@@ -131,7 +132,7 @@ impl Ports for Tun {
 
     fn receive(&mut self, port: usize, buffer: &mut Vec<u8>, _: &Poller) -> io::Result<Received> {
         loop {
-            return match (&self.devices[port].2).read(buffer) {
+            return match read_packet(&self.devices[port].2, buffer) {
                 Ok(count) => Ok(match self.link(port, &buffer[..count]) {
                     Some(link) => Received::Message(link, count),
                     None => Received::Stray,
@@ -144,7 +145,7 @@ impl Ports for Tun {
     }
 
     fn send(&mut self, link: Link, message: &[u8]) -> io::Result<()> {
-        (&self.devices[self.by_node[&link.to]].2).write(message).map(|_| ())
+        write_packet(&self.devices[self.by_node[&link.to]].2, message).map(drop)
     }
 
     fn datagram(message: &[u8]) -> Option<&[u8]> {
@@ -159,4 +160,22 @@ impl Ports for Tun {
         // A damaged packet may no longer parse.
         Packet::parse(message).is_some_and(|packet| packet.needs_process())
     }
+}
+
+/// The offset that stands for the current position of a file.
+const HERE: u64 = u64::MAX;
+
+/// In virtual time, this call and that of [`write_packet`] need no turn, unlike `read` and `write`.
+fn read_packet(mut device: &File, buffer: &mut [u8]) -> io::Result<usize> {
+    if guest::is_active() {
+        return Ok(preadv2(device, &mut [IoSliceMut::new(buffer)], HERE, ReadWriteFlags::empty())?);
+    }
+    device.read(buffer)
+}
+
+/// If the device is full in virtual time, the scheduler empties it before a `write`.
+fn write_packet(mut device: &File, packet: &[u8]) -> io::Result<usize> {
+    let at_once =
+        guest::is_active().then(|| pwritev2(device, &[IoSlice::new(packet)], HERE, ReadWriteFlags::empty()));
+    if let Some(Ok(count)) = at_once { Ok(count) } else { device.write(packet) }
 }

@@ -12,7 +12,7 @@ use rustix::net::sockopt::{Timeout, socket_timeout};
 use rustix::process::{PidfdGetfdFlags, pidfd_getfd};
 
 use super::sockets::{self, tcp};
-use super::{Begun, Call, environment, returns};
+use super::{Begun, Call, environment};
 use crate::clock::Deadline;
 use crate::host::MAX_DATA;
 use crate::threads::{Answer, Awaited, Interruption, Rest, Thread, Wait};
@@ -49,9 +49,10 @@ impl Scheduler {
         pidfd_getfd(&self.process(process).ok_or(Errno::SRCH)?.pidfd, number, PidfdGetfdFlags::empty())
     }
 
-    fn disk_delay(&mut self) -> Wait {
+    fn disk_delay(&mut self, call: Call) -> Wait {
+        self.end_dozes(call.process);
         let delay = self.choices.random_range(Duration::ZERO..DISK_DELAY);
-        Wait::delayed(Answer::Execute, self.clock.after(delay))
+        Wait { is_for_disk: true, ..Wait::delayed(Answer::Execute, self.clock.after(delay)) }
     }
 }
 
@@ -131,8 +132,6 @@ fn receive(
             Some(network) if let Some(id) = network.find_socket(status.st_ino) => {
                 tcp::read(scheduler, id, file, flags)
             }
-            // It does not block, and the switch waits elsewhere.
-            Some(network) if network.find_device(status.st_ino).is_some() => Ok(Answer::Pass.into()),
             _ => await_input(scheduler, file, true, flags, Answer::Execute),
         },
         _ => await_input(scheduler, file, false, flags, Answer::Execute),
@@ -181,9 +180,9 @@ pub(super) fn send(scheduler: &mut Scheduler, call: Call, flags: i32) -> Begun {
         if let Some(id) = network.find_socket(status.st_ino) {
             return tcp::write(scheduler, id, file, flags);
         }
-        if let Some(machine) = network.find_device(status.st_ino) {
-            network.deliver(machine, call.read(call.argument(1), usize::from(call.argument(2) as u16))?);
-            return returns(call.argument(2).cast_signed());
+        if network.is_device(status.st_ino) {
+            scheduler.update_network()?;
+            return Ok(Answer::Pass.into());
         }
         sockets::check_peer(scheduler, call, &file)?;
     }
@@ -196,7 +195,7 @@ pub(super) fn send(scheduler: &mut Scheduler, call: Call, flags: i32) -> Begun {
             Obstacle::Limit(format!("the files of the nodes have more than {} MiB", MAX_DATA >> 20)).into()
         );
     }
-    Ok(if scheduler.choices.random_ratio(1, 4) { scheduler.disk_delay() } else { Answer::Execute.into() })
+    Ok(if scheduler.choices.random_ratio(1, 4) { scheduler.disk_delay(call) } else { Answer::Execute.into() })
 }
 
 pub(super) fn fsync(scheduler: &mut Scheduler, call: Call) -> Begun {
@@ -204,7 +203,7 @@ pub(super) fn fsync(scheduler: &mut Scheduler, call: Call) -> Begun {
         return Ok(Answer::Pass.into());
     }
     scheduler.syncs += 1;
-    Ok(scheduler.disk_delay())
+    Ok(scheduler.disk_delay(call))
 }
 
 pub(super) fn poll(scheduler: &mut Scheduler, call: Call) -> Begun {

@@ -1,5 +1,7 @@
 //! Sleeps, and the calls that read a clock without the vDSO.
 
+use std::time::Duration;
+
 use rashomon_linux::guest::REQUEST;
 use rashomon_linux::vdso::virtual_clock::PAGE_REQUEST;
 
@@ -8,10 +10,14 @@ use super::descriptors::without_waiting;
 use super::{Begun, Call, returns};
 use crate::Scheduler;
 use crate::clock::Deadline;
-use crate::threads::{Answer, Awaited, Interruption, Rest, Wait};
+use crate::threads::{Answer, Awaited, Interruption, Rest, Thread, Wait};
 
 /// The ticks that `times` counts in a second.
 const TICKS: u128 = 100;
+/// In a guest, a sleep below this is *tiny*. It becomes a *doze* of [`DOZE`], unless a thread of its process waits
+/// for the disk. Go's runtime sleeps like that to find such threads, which took a third of all turns of etcd.
+const TINY: Duration = Duration::from_micros(50);
+const DOZE: Duration = Duration::from_millis(5);
 
 pub(super) fn sched_yield(scheduler: &mut Scheduler, _: Call) -> Begun {
     // The vDSO makes this call at the end of a quantum. That is no sign of polling.
@@ -22,7 +28,24 @@ pub(super) fn sched_yield(scheduler: &mut Scheduler, _: Call) -> Begun {
 }
 
 pub(super) fn nanosleep(scheduler: &mut Scheduler, call: Call) -> Begun {
-    Ok(sleep(scheduler.clock.after(call.read_time(call.argument(0), Timespec)?), call.pointer(1)))
+    let time = call.read_time(call.argument(0), Timespec)?;
+    let wait = sleep(scheduler.clock.after(time), call.pointer(1));
+    let uses_disk =
+        || scheduler.threads_of(call.process).filter_map(Thread::wait).any(|wait| wait.is_for_disk);
+    if scheduler.network.is_none() || time >= TINY || uses_disk() {
+        return Ok(wait);
+    }
+    Ok(Wait { doze: wait.deadline, deadline: Some(scheduler.clock.after(DOZE)), ..wait })
+}
+
+impl Scheduler {
+    /// Lets the tiny sleeps of a process end on time, since another of its threads waits for the disk.
+    pub(super) fn end_dozes(&mut self, process: u32) {
+        let threads = self.threads.iter_mut().filter(|thread| thread.process == process);
+        for wait in threads.filter_map(Thread::wait_mut) {
+            wait.deadline = wait.doze.take().or(wait.deadline);
+        }
+    }
 }
 
 pub(super) fn clock_nanosleep(scheduler: &mut Scheduler, call: Call) -> Begun {

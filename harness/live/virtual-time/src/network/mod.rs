@@ -24,11 +24,12 @@ use std::os::fd::OwnedFd;
 use std::time::Duration;
 
 use rashomon_core::{DurationRange, Seed};
+use rashomon_linux::tun::MTU;
 use rustix::event::Timespec;
 use rustix::event::epoll::{self, CreateFlags, EventData, EventFlags};
 use rustix::fs::fstat;
 use rustix::io::{Errno, Result, retry_on_intr};
-use rustix::net::{AddressFamily, SendFlags, SocketFlags, SocketType, send, socketpair};
+use rustix::net::{AddressFamily, RecvFlags, SendFlags, SocketFlags, SocketType, recv, send, socketpair};
 
 use connection::{Connection, Context, Outcome};
 pub(crate) use machine::{IPV6_LOCALHOST, Machine};
@@ -38,6 +39,8 @@ use stack::{Ends, Protocol, Stack};
 
 /// For how many ended sockets a program can still ask. Nothing tells us when it closes them.
 const MAX_ENDED: usize = 16_384;
+/// The token of the first device in the poller. That of a socket is its id.
+const DEVICES: u64 = 1 << 63;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct MachineId(usize);
@@ -50,13 +53,13 @@ pub(crate) struct SocketId(u64);
 pub(crate) struct Network {
     machines: Vec<Machine>,
     by_namespace: BTreeMap<u64, MachineId>,
-    /// By the inode of the guest's end of the device.
-    by_device: BTreeMap<u64, MachineId>,
+    /// The inodes of the guest's ends of all devices.
+    devices: BTreeSet<u64>,
     sockets: BTreeMap<SocketId, Socket>,
     by_inode: BTreeMap<u64, SocketId>,
     last_id: SocketId,
     ended: VecDeque<SocketId>,
-    /// Has our end of each socket.
+    /// Has our end of each socket and device.
     poller: OwnedFd,
     deadlines: BTreeSet<(Duration, SocketId)>,
     stack: Stack,
@@ -76,7 +79,7 @@ impl Network {
         Ok(Network {
             machines: Vec::new(),
             by_namespace: BTreeMap::new(),
-            by_device: BTreeMap::new(),
+            devices: BTreeSet::new(),
             sockets: BTreeMap::new(),
             by_inode: BTreeMap::new(),
             last_id: SocketId(0),
@@ -98,9 +101,10 @@ impl Network {
         let flags = SocketFlags::CLOEXEC | SocketFlags::NONBLOCK;
         let (end, other) = socketpair(AddressFamily::UNIX, SocketType::SEQPACKET, flags, None)?;
         let id = MachineId(self.machines.len());
+        epoll::add(&self.poller, &end, EventData::new_u64(DEVICES + id.0 as u64), EVENTS)?;
         self.machines.push(Machine::new(Some((address, end))));
         self.by_namespace.insert(namespace, id);
-        self.by_device.insert(fstat(&other)?.st_ino, id);
+        self.devices.insert(fstat(&other)?.st_ino);
         Ok(other)
     }
 
@@ -115,9 +119,8 @@ impl Network {
         &mut self.machines[id.0]
     }
 
-    /// The machine whose device has this inode.
-    pub(crate) fn find_device(&self, inode: u64) -> Option<MachineId> {
-        self.by_device.get(&inode).copied()
+    pub(crate) fn is_device(&self, inode: u64) -> bool {
+        self.devices.contains(&inode)
     }
 
     pub(crate) fn find_socket(&self, inode: u64) -> Option<SocketId> {
@@ -132,11 +135,6 @@ impl Network {
         self.sockets.get(&id).is_some_and(|socket| socket.error.is_some())
     }
 
-    /// Takes a packet that the switch delivers to a machine.
-    pub(crate) fn deliver(&mut self, machine: MachineId, packet: Vec<u8>) {
-        self.arrived.push_back((machine, packet));
-    }
-
     /// The time at which [`Network::transfer`] has work, even if no program does anything.
     pub(crate) fn deadline(&self) -> Option<Duration> {
         let packet = self.travelling.first_key_value().map(|((at, _), _)| *at);
@@ -145,8 +143,12 @@ impl Network {
 
     /// Takes what programs have written and closed, and moves all packets that are due. No thread may run.
     pub(crate) fn transfer(&mut self, now: Duration) -> Result<()> {
-        for (id, events) in self.events()? {
-            let is_closed = events.contains(EventFlags::HUP);
+        for (token, events) in self.events()? {
+            if let Some(machine) = token.checked_sub(DEVICES) {
+                self.take_from_switch(MachineId(machine as usize));
+                continue;
+            }
+            let (id, is_closed) = (SocketId(token), events.contains(EventFlags::HUP));
             match &mut self.socket(id).role {
                 Role::Connection(connection) => {
                     connection.may_have_output = true;
@@ -157,6 +159,11 @@ impl Network {
                 _ => {}
             }
         }
+        self.catch_up(now)
+    }
+
+    /// Like [`Network::transfer`], if only time has passed since then.
+    pub(crate) fn catch_up(&mut self, now: Duration) -> Result<()> {
         let due: Vec<SocketId> =
             self.deadlines.iter().take_while(|(at, _)| *at <= now).map(|(_, id)| *id).collect();
         due.into_iter().try_for_each(|id| self.advance(id, None, now))?;
@@ -167,19 +174,28 @@ impl Network {
     }
 
     /// What has happened at our ends. The kernel's order could differ between runs.
-    fn events(&self) -> Result<BTreeMap<SocketId, EventFlags>> {
+    fn events(&self) -> Result<BTreeMap<u64, EventFlags>> {
         let (mut all, mut room) = (BTreeMap::new(), [MaybeUninit::uninit(); 64]);
         loop {
             let mut is_full = false;
             retry_on_intr(|| {
                 let (events, rest) = epoll::wait(&self.poller, &mut room, Some(&Timespec::default()))?;
-                all.extend(events.iter().map(|event| (SocketId(event.data.u64()), event.flags)));
+                all.extend(events.iter().map(|event| (event.data.u64(), event.flags)));
                 is_full = rest.is_empty();
                 Ok(())
             })?;
             if !is_full {
                 return Ok(all);
             }
+        }
+    }
+
+    fn take_from_switch(&mut self, machine: MachineId) {
+        let (_, device) = self.machines[machine.0].uplink.as_ref().expect("the event is that of a device");
+        let mut room = [MaybeUninit::uninit(); MTU as usize];
+        // This ends with an error when the device is empty, and with 0 when the switch is gone.
+        while let Ok(((packet, _), 1..)) = recv(device, &mut room, RecvFlags::empty()) {
+            self.arrived.push_back((machine, packet.to_vec()));
         }
     }
 
