@@ -35,6 +35,9 @@ pub(crate) struct Arguments {
     /// `5m`.
     #[arg(long, value_name = "BUDGET")]
     explore: Option<String>,
+    /// Measure the column "in virtual time" instead of the others.
+    #[arg(long, conflicts_with = "explore")]
+    simulate: bool,
     /// How many findings are measured at once.
     #[arg(long, default_value_t = 1)]
     jobs: usize,
@@ -45,10 +48,11 @@ pub(crate) struct Arguments {
 
 const SUMMARY: &str = "Finding";
 const FOUND: &str = "Found in";
+const SIMULATED: &str = "In virtual time";
 const EXPLORED: &str = "Without a plan";
 
 /// The labels of the cells in a finding's row of the overview, in their order.
-const COLUMNS: [&str; 3] = [SUMMARY, FOUND, EXPLORED];
+const COLUMNS: [&str; 4] = [SUMMARY, FOUND, EXPLORED, SIMULATED];
 
 /// The labels of the lines in the section of a finding, in their order.
 const LABELS: [&str; 6] = ["Source", "Version", "Test", "Anomaly", "Safe configuration", "Valid in"];
@@ -78,6 +82,7 @@ pub(crate) fn run(arguments: &Arguments) -> Result<()> {
     let measure = |name: &str, finding: &Value| -> Result<()> {
         let Measurement { lines, problem } = match &arguments.explore {
             Some(budget) => explore(&binary, finding, budget, arguments.seed)?,
+            None if arguments.simulate => simulate(&binary, finding, arguments)?,
             None => with_plan(&binary, finding, arguments)?,
         };
         let page = page.lock().expect("no job panics");
@@ -153,7 +158,8 @@ fn update(page: &str, name: &str, lines: &[(&str, String)]) -> Result<String> {
     }
     sections.entry(name).or_default().extend(lines.iter().map(|(label, text)| (*label, text.as_str())));
 
-    let mut overview = "\n| finding | with its plan | without a plan |\n|---|---|---|\n".to_owned();
+    let mut overview =
+        "\n| finding | with its plan | without a plan | in virtual time |\n|---|---|---|---|\n".to_owned();
     let mut details = String::new();
     for (name, section) in sections {
         let text = |label: &'static str| section.get(label).copied().unwrap_or("not measured");
@@ -203,6 +209,29 @@ fn with_plan(binary: &Path, finding: &Value, arguments: &Arguments) -> Result<Me
         (!is_frequent).then_some("less than a third of the runs showed the anomaly")
     };
     Ok(Measurement { lines, problem })
+}
+
+/// Simulates a finding under its plan. A miss is no problem, since some findings need real time.
+fn simulate(binary: &Path, finding: &Value, arguments: &Arguments) -> Result<Measurement> {
+    let expected = expected_anomalies(finding);
+    let result = |text: String| Ok(Measurement { lines: vec![(SIMULATED, text)], problem: None });
+    let mut found = 0;
+    for seed in arguments.seed..arguments.seed + arguments.runs {
+        let out = tempfile::tempdir()?;
+        let mut words: Vec<String> = field(finding, "test")?.split(' ').map(str::to_owned).collect();
+        words.extend(["--no-known", "--no-shrink", "--seed", &seed.to_string()].map(str::to_owned));
+        let run = runs::command(binary, "sim", &words, out.path())?;
+        eprintln!("{}: exit {}, {}", words.join(" "), run.exit, runs::seconds(run.wall));
+        if !(0..=2).contains(&run.exit) {
+            let is_refused =
+                ["only real time has", "cannot be simulated"].iter().any(|text| run.log.contains(text));
+            ensure!(is_refused, "`rashomon sim` has no verdict:\n{}", run.log);
+            eprint!("{}", run.log);
+            return result("cannot be simulated".to_owned());
+        }
+        found += u64::from(run.finding_of(|anomaly| expected.contains(&anomaly)).is_some());
+    }
+    result(format!("{found} of {}", arguments.runs))
 }
 
 /// Runs these seeds, and returns the runs and whether at least a third of them were hits.

@@ -181,8 +181,8 @@ impl Driver {
 
     /// Appends `--no-known` to `command` if these runs ignore the `[[known]]` entries of the system file.
     /// Without the flag, repeating a run could give another verdict. The same holds for `--kubernetes`.
-    fn repeating(&self, plan: &Plan, command: &CommandLine) -> CommandLine {
-        let has_flag = matches!(command.verb(), Some("test" | "explore"));
+    pub(crate) fn repeating(&self, plan: &Plan, command: &CommandLine) -> CommandLine {
+        let has_flag = matches!(command.verb(), Some("test" | "explore" | "sim"));
         let ignores_entries = !plan.system.declared.known.is_empty() && !self.shared.use_known;
         let place = std::env::var(REPEAT_WITH).ok().and_then(|flags| CommandLine::parse(&flags));
         command

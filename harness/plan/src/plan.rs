@@ -90,6 +90,8 @@ pub struct Values {
     pub has_drawn_faults: bool,
     /// The scenarios that follow the faults, in the order in which they run.
     pub scenarios: Vec<Scenario>,
+    /// Whether the `[[known]]` entries of the system file apply to its simulations. A plan file lacks this.
+    pub uses_known: bool,
 }
 
 impl Deref for Plan {
@@ -172,6 +174,11 @@ impl Plan {
     /// The same plan with another seed. What the first seed has drawn stays.
     pub fn with_seed(&self, seed: Seed) -> Plan {
         self.with(|plan| plan.seed = seed)
+    }
+
+    /// The same plan, with [`Values::uses_known`].
+    pub fn with_known(&self, uses_known: bool) -> Plan {
+        self.with(|plan| plan.uses_known = uses_known)
     }
 
     /// The same plan with only those of its scenarios that are in `kept`.

@@ -266,7 +266,7 @@ fn virtual_time() -> Finding {
         what: "virtual time",
         status: if result.is_ok() { Status::Ok } else { Status::Limited },
         seen: result.err().unwrap_or_else(|| "programs can be simulated".to_owned()),
-        note: "`sim` for programs for Maelstrom; without it, `explore` searches in real time only",
+        note: "`sim` for your programs; without it, `explore` searches in real time only",
     }
 }
 

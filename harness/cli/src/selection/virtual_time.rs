@@ -76,9 +76,6 @@ impl Member {
 
     /// The request for simulations, and their time. An error says why there are none.
     fn prepare_simulation(&self, driver: &Driver) -> Result<(Request, Duration), String> {
-        if !driver.shared.use_known && !self.first.system.declared.known.is_empty() {
-            return Err("a simulation cannot ignore the [[known]] entries".to_owned());
-        }
         let request = plan::read(&self.flags, None, Environment::Simulation, Mode::Sweep);
         let request = request.and_then(|request| request.resolve(self.seeds.first).map(|_| request));
         let request = request.map_err(|error| error.to_string())?;
@@ -105,6 +102,7 @@ impl Member {
             let begin = |_| (!is_late.load(Ordering::Relaxed)).then_some(());
             let execute = |turn: Turn, ()| {
                 let plan = request.resolve(turn.seed).expect("what is right for one seed is right for all");
+                let plan = plan.with_known(driver.shared.use_known);
                 // With a plan file, only another sweep draws the same values.
                 let command = plan::command("sim", &plan, &self.flags)
                     .with_each("--seeds", self.flags.plan.as_ref().map(|_| 1));

@@ -8,6 +8,7 @@
 mod cases;
 mod crash_points;
 mod images;
+mod simulated_servers;
 mod suite;
 #[expect(dead_code, reason = "these tests use only a part")]
 #[path = "../support/mod.rs"]
@@ -76,6 +77,13 @@ fn main() -> ExitCode {
         virtual_time::what_only_real_time_has_is_refused_with_its_cause,
         virtual_time::a_search_goes_on_in_real_time_with_the_reason,
         virtual_time::no_process_outlives_a_killed_harness,
+    ]);
+    trials.extend(needing![
+        [VIRTUAL_TIME, TUN]:
+        simulated_servers::a_seed_repeats_its_history_and_its_logs_under_each_fault,
+        simulated_servers::a_flaw_is_invalid_unless_it_is_known,
+        simulated_servers::a_search_finds_a_lost_write_in_virtual_time_and_shrinks_it_there,
+        simulated_servers::what_only_real_time_has_is_refused_with_its_cause,
     ]);
     // Searches, and tests with several long runs.
     if cases::cases(1) > 1 {

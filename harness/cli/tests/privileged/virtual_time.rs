@@ -110,7 +110,6 @@ pub(crate) fn what_only_real_time_has_is_refused_with_its_cause() {
         ("./node", "status 1: SyntaxError: no"),
         ("./node --nemesis power-off", "power-off cannot be injected: only real time has it"),
         ("a.toml", "only real time has the `init` of its system file"),
-        ("etcd", "did you mean `raft`, which is a model of it?"),
     ] {
         support::run(&folder, &format!("sim {arguments}")).exits(254).logs(text);
     }

@@ -149,6 +149,7 @@ impl Scheduler {
                 }
                 _ => {
                     are_all_in_kernel = false;
+                    self.is_debugged |= inspect::is_in_debugger(thread.id);
                     if !self.is_harness(thread.process) {
                         looks.check_cpu_time(thread.id)?;
                     }
@@ -168,7 +169,8 @@ impl Scheduler {
             if looks.waited > MAX_TURN && self.processes.iter().all(|process| process.is_harness) {
                 self.clock.advance(std::mem::take(&mut looks.waited));
             }
-            return if looks.waited > MAX_REAL_TIME { Err(Obstacle::Slow(MAX_REAL_TIME)) } else { Ok(false) };
+            let is_slow = looks.waited > MAX_REAL_TIME && !self.is_debugged;
+            return if is_slow { Err(Obstacle::Slow(MAX_REAL_TIME)) } else { Ok(false) };
         }
         let has_moved = streams.transfer()?;
         for thread in self.threads.iter_mut().filter(|thread| thread.is_running() && !has_moved) {

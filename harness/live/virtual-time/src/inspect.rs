@@ -35,6 +35,11 @@ pub(crate) fn awaits_event(thread: u32) -> bool {
     matches!(tree::state(thread.cast_signed()), Some('S' | 'T'))
 }
 
+/// Whether a debugger has stopped a thread.
+pub(crate) fn is_in_debugger(thread: u32) -> bool {
+    tree::state(thread.cast_signed()) == Some('t')
+}
+
 pub(crate) fn cpu_time(thread: u32) -> Option<Duration> {
     let text = fs::read_to_string(format!("/proc/{thread}/schedstat")).ok()?;
     text.split(' ').next()?.parse().ok().map(Duration::from_nanos)

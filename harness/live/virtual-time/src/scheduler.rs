@@ -92,6 +92,8 @@ pub struct Scheduler {
     /// Whether any thread may have changed a descriptor since they were last polled.
     pub(crate) has_had_turn: bool,
     has_started: bool,
+    /// Whether a debugger has ever stopped a thread. The program may then take any real time.
+    pub(crate) is_debugged: bool,
     passes: u32,
     busy_quanta: u32,
     /// The current virtual second, and the real time that it has taken.
@@ -128,6 +130,7 @@ impl Scheduler {
             last_thread: None,
             has_had_turn: true,
             has_started: false,
+            is_debugged: false,
             passes: 0,
             busy_quanta: 0,
             cost: (0, Duration::ZERO),
@@ -148,7 +151,7 @@ impl Scheduler {
         let limit = if self.has_started { MAX_LATER_REAL_TIME } else { MAX_REAL_TIME };
         // A single long quantum is a harness that was suspended. `arrivals` finds a thread that is stuck.
         self.cost = (second, earlier + begun.elapsed().min(limit / 5));
-        if self.cost.1 > limit { Err(Obstacle::Slow(limit)) } else { Ok(progress) }
+        if self.cost.1 > limit && !self.is_debugged { Err(Obstacle::Slow(limit)) } else { Ok(progress) }
     }
 
     /// Says that the program has finished its start, which lowers the real time that it may take.

@@ -144,6 +144,7 @@ fn plan(
         max_down,
         has_drawn_faults: layers.kinds().origin.layer == LayerKind::Seed,
         scenarios: Vec::new(),
+        uses_known: false,
     };
     let mut plan = Plan { values, world: Arc::clone(&world.capabilities) };
     plan.complete_mix(layers, mode)?;

@@ -1,4 +1,4 @@
-//! Each reference system in virtual time: one run, and a sweep. Also one run of a program.
+//! Each reference system in virtual time: one run, and a sweep. Also one run of each kind of program.
 
 use super::needs_one_of;
 use crate::speed::catalogue::{Catalogue, System};
@@ -13,7 +13,11 @@ pub(super) fn features(catalogue: &Catalogue, Size { seed, scale }: Size) -> Vec
             Feature::new(format!("sweep {name}"), [Step::valid(sweep)]),
         ]
     };
-    catalogue.reference_systems().flat_map(of_system).chain([program(seed, scale)]).collect()
+    catalogue
+        .reference_systems()
+        .flat_map(of_system)
+        .chain([program(seed, scale), server(seed, scale)])
+        .collect()
 }
 
 /// The example Raft in Python, with partitions and kills.
@@ -32,4 +36,11 @@ fn program(seed: u64, scale: u64) -> Feature {
     let steps = files.into_iter().map(|(name, text)| Step::File { name, text: text.to_owned() });
     let steps: Vec<Step> = steps.chain([Step::valid(run)]).collect();
     Feature { skipped: needs_one_of(&["python3"]), ..Feature::new("sim of a program", steps) }
+}
+
+/// Three members of etcd, whose leader is killed again and again.
+fn server(seed: u64, scale: u64) -> Feature {
+    let faults = "--nemesis kill --target leader --nemesis-interval 2s";
+    let run = format!("sim etcd --seed {seed} --rate 10 {faults} --time-limit {}s", 10 * scale);
+    Feature { skipped: needs_one_of(&["etcd"]), ..Feature::new("sim of servers", [Step::valid(run)]) }
 }

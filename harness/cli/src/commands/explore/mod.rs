@@ -37,8 +37,7 @@ use crate::selection::{
 /// `[defaults]` of a system file. Faults target the leader, and last until the system has reacted. If a run
 /// fails, `rashomon shrink RUN` reduces it to a small plan.
 ///
-/// A program for Maelstrom is first searched in virtual time, for two thirds of the budget, unless --seeds is
-/// given.
+/// A program is first searched in virtual time, for two thirds of the budget, unless --seeds is given.
 #[derive(Debug, Args)]
 #[command(mut_arg("budget", |flag| flag.default_value("10m")))]
 #[command(after_help = "\

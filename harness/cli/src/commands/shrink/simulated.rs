@@ -46,9 +46,11 @@ pub(super) fn shrink(
         nemesis_interval: None,
     };
     let plan = plan::read(&flags, None, Environment::Simulation, Mode::Test)?.resolve_or(0)?;
+    let plan = plan.with_known(!command.words().iter().any(|word| word == "--no-known"));
     let cores = std::thread::available_parallelism().map_or(1, usize::from);
     let mut driver = Driver::start(Environment::Simulation, [&plan], out)?
         .with_jobs(arguments.jobs.map_or(cores, usize::from));
+    driver.shared.use_known = plan.uses_known;
     driver.shared.budget = TimeBudget::start(arguments.budget);
     let original =
         driver.run(&plan, command, &mut NoObserver).map_err(|error| CommandError::harness(&error))?;

@@ -27,7 +27,7 @@ use crate::selection::{Selection, SeriesFlags, SuiteArguments, Verb};
 
 /// Run a system in virtual time: many seeds, or one that is repeated bit for bit.
 ///
-/// The system is a reference system, or a program for Maelstrom in any language.
+/// The system is a reference system, a program for Maelstrom in any language, or servers that speak TCP.
 ///
 /// Each seed randomly chooses its own faults, rates, sizes and latencies, except for the values that you set.
 /// A single run with --plan varies nothing, and has the defaults of `test`. The first invalid run is shrunk
@@ -39,6 +39,7 @@ Examples:
   rashomon sim raft --seeds 1000
   rashomon sim raft --budget 1m
   rashomon sim ./raft.py --budget 1m
+  rashomon sim kv.toml --budget 1m
   rashomon sim consensus --seeds 100
   rashomon sim --all --budget 10m --baseline yesterday
   rashomon sim raft --seeds 1000 --shard 1/4 --junit junit.xml
@@ -68,6 +69,9 @@ pub(crate) struct SimArguments {
     /// Do not shrink the first failure.
     #[arg(long)]
     pub(crate) no_shrink: bool,
+    /// Ignore the `[[known]]` entries of the system file.
+    #[arg(long)]
+    pub(crate) no_known: bool,
     /// Record no messages, states and logs of nodes, which makes a long run faster.
     #[arg(long)]
     pub(crate) no_trace: bool,
@@ -86,7 +90,8 @@ pub(crate) fn run(arguments: &SimArguments) -> Result<Exit, CommandError> {
     let is_sweep = arguments.seeds.is_some()
         || arguments.budget.is_set()
         || arguments.suite.candidates(&arguments.plan)?.len() > 1;
-    if let Some(schedule) = plan::read_schedule(&arguments.plan, arguments.seeds.is_some())? {
+    if let Some(mut schedule) = plan::read_schedule(&arguments.plan, arguments.seeds.is_some())? {
+        schedule.plan = schedule.plan.with_known(!arguments.no_known);
         if arguments.budget.is_set() || arguments.shard.shard.part().is_some() {
             return Err(CommandError::usage(
                 &"--budget and --shard cannot be used with a schedule, which has one seed",
@@ -121,7 +126,7 @@ pub(crate) fn run(arguments: &SimArguments) -> Result<Exit, CommandError> {
             .with_switch("--keep-going", arguments.keep_going)
             .with_switch("--allow-nondeterminism", arguments.allow_nondeterminism),
     })?;
-    let plan = &selection.members[0].first;
+    let plan = &selection.members[0].first.with_known(!arguments.no_known);
     let mut driver = start_driver(arguments, selection.plans())?;
     driver.shared.budget = budget;
     driver.shared.notes.extend(rashomon_run::only_in_real_time(plan).filter(|_| !selection.is_several()));
@@ -145,6 +150,7 @@ fn start_driver<'a>(
 ) -> Result<Driver, CommandError> {
     let mut driver = Driver::for_plans(Environment::Simulation, plans, &arguments.output)?;
     driver.shared.no_trace = arguments.no_trace;
+    driver.shared.use_known = !arguments.no_known;
     let cores = std::thread::available_parallelism().map_or(1, usize::from);
     Ok(driver.with_jobs(arguments.jobs.map_or(cores, usize::from)))
 }
@@ -191,6 +197,7 @@ fn run_seeds(
     let execute = |turn: Turn, ()| {
         let member = &selection.members[turn.system];
         let plan = member.plan(&selection.flags, turn).expect("what is right for one seed is right for all");
+        let plan = plan.with_known(!arguments.no_known);
         // With a plan file, only another sweep draws the same values.
         let sweep = member.flags.plan.is_some().then_some(1);
         let settings =

@@ -24,7 +24,7 @@ pub(crate) fn shrink_and_keep(
     settings: &Settings,
     driver: &Driver,
 ) -> Result<Kept, RunError> {
-    let replay = |file: &Path| command_of_file("sim", file);
+    let replay = |file: &Path| driver.repeating(plan, &command_of_file("sim", file));
     let time = driver.shared.budget.left_before_report().unwrap_or(DEFAULT_TIME);
     if !is_wanted {
         return keep(plan, original, Err(NotShrunk::Disabled), settings, replay);

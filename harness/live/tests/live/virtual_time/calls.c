@@ -7,6 +7,7 @@
 #include <fcntl.h>
 #include <linux/futex.h>
 #include <netinet/in.h>
+#include <netinet/tcp.h>
 #include <poll.h>
 #include <pthread.h>
 #include <sched.h>
@@ -21,6 +22,7 @@
 #include <sys/epoll.h>
 #include <sys/eventfd.h>
 #include <sys/file.h>
+#include <sys/ioctl.h>
 #include <sys/mman.h>
 #include <sys/resource.h>
 #include <sys/signalfd.h>
@@ -148,6 +150,7 @@ static void files(void) {
     SHOW(write(file, "c", 1));
     SHOW(statx(open(".", O_RDONLY), "log", 0, STATX_MTIME, &extended) == 0 && is_recent(extended.stx_mtime.tv_sec));
     SHOW(futimens(file, (struct timespec[]){{7, 0}, {7, 0}}) + fstat(file, &status) + status.st_mtime);
+    SHOW(fallocate(file, 0, 0, 1 << 20) + fstat(file, &status) + status.st_size);
     SHOW(stat("missing", &status));
     SHOW(syscall(SYS_stat, NULL, &status));
     SHOW(connect(socket(AF_UNIX, SOCK_STREAM, 0), &(struct sockaddr){AF_UNIX, "missing"}, sizeof(struct sockaddr)));
@@ -466,6 +469,133 @@ static void processes(void) {
     SHOW(handled);
 }
 
+static void stops(void) {
+    int status;
+    struct signalfd_siginfo info;
+    sigset_t first = set_of(SIGUSR1);
+    sigprocmask(SIG_BLOCK, &first, NULL);
+    int file = signalfd(-1, &first, SFD_NONBLOCK);
+    SHOW(read(file, &info, sizeof info));
+    SHOW(kill(getpid(), SIGUSR1));
+    SHOW(poll(&(struct pollfd){file, POLLIN, 0}, 1, -1));
+    SHOW(read(file, &info, sizeof info) == sizeof info ? (int)info.ssi_signo : -1);
+    SHOW_SLOW(poll(&(struct pollfd){file, POLLIN, 0}, 1, SHORT_MS));
+
+    SHOW(pipe(ends));
+    pid_t child = fork();
+    if (child == 0) {
+        _exit(read(ends[0], &status, 1));
+    }
+    SHOW(kill(child, SIGSTOP));
+    SHOW_SLOW(nanosleep(SHORT, NULL));
+    SHOW(write(ends[1], "a", 1));
+    SHOW_SLOW(nanosleep(SHORT, NULL));
+    SHOW(waitpid(child, &status, WNOHANG));
+    SHOW(kill(child, SIGCONT));
+    SHOW((wait(&status), WEXITSTATUS(status)));
+}
+
+static struct sockaddr_in server;
+#define SERVER (struct sockaddr *)&server, sizeof server
+
+// Listens on a free port of localhost, and puts its address into `server`.
+static int listen_anywhere(void) {
+    int listener = socket(AF_INET, SOCK_STREAM, 0);
+    server = (struct sockaddr_in){.sin_family = AF_INET, .sin_addr = {htonl(INADDR_LOOPBACK)}};
+    SHOW(bind(listener, SERVER));
+    SHOW(listen(listener, 8));
+    SHOW(getsockname(listener, (struct sockaddr *)&server, &(socklen_t){sizeof server}));
+    return listener;
+}
+
+// Makes `ends` a new connection.
+static void connect_to(int listener) {
+    ends[1] = socket(AF_INET, SOCK_STREAM, 0);
+    SHOW(connect(ends[1], SERVER));
+    SHOW((ends[0] = accept(listener, NULL, NULL)) > 0);
+}
+
+static int option(int socket, int level, int name) {
+    int value;
+    return getsockopt(socket, level, name, &value, &(socklen_t){sizeof value}) == 0 ? value : -1;
+}
+
+static int await_event(int socket, short events) {
+    struct pollfd entry = {socket, events, 0};
+    return poll(&entry, 1, -1) == 1 ? entry.revents & events : -1;
+}
+
+static void connections(void) {
+    struct sockaddr_in own, seen;
+    int listener = listen_anywhere(), other = socket(AF_INET, SOCK_STREAM | SOCK_NONBLOCK, 0);
+    SHOW(bind(other, SERVER));
+    SHOW(getpeername(other, (struct sockaddr *)&seen, &(socklen_t){sizeof seen}));
+    SHOW(accept(other, NULL, NULL));
+    SHOW(option(listener, SOL_SOCKET, SO_ACCEPTCONN));
+    SHOW(option(other, SOL_SOCKET, SO_DOMAIN));
+    SHOW(option(other, SOL_SOCKET, SO_TYPE));
+    SHOW(setsockopt(other, IPPROTO_TCP, TCP_NODELAY, &(int){1}, sizeof(int)));
+    SHOW(option(other, IPPROTO_TCP, TCP_NODELAY));
+    SHOW_SLOW(poll(&(struct pollfd){listener, POLLIN, 0}, 1, SHORT_MS));
+    SHOW(connect(other, SERVER) == 0 || errno == EINPROGRESS);
+    SHOW(await_event(other, POLLOUT));
+    SHOW(option(other, SOL_SOCKET, SO_ERROR));
+    SHOW(await_event(listener, POLLIN));
+    int accepted = accept4(listener, (struct sockaddr *)&seen, &(socklen_t){sizeof seen}, SOCK_NONBLOCK);
+    SHOW(getsockname(other, (struct sockaddr *)&own, &(socklen_t){sizeof own}));
+    SHOW(own.sin_port == seen.sin_port && own.sin_addr.s_addr == seen.sin_addr.s_addr);
+    SHOW(read(accepted, &own, 1));
+    SHOW(fcntl(listener, F_SETFL, O_NONBLOCK));
+    SHOW(accept(listener, NULL, NULL));
+    SHOW(close(listener));
+    SHOW(connect(socket(AF_INET, SOCK_STREAM, 0), SERVER));
+    other = socket(AF_INET, SOCK_STREAM | SOCK_NONBLOCK, 0);
+    SHOW(connect(other, SERVER));
+    SHOW(await_event(other, POLLOUT));
+    SHOW(option(other, SOL_SOCKET, SO_ERROR));
+    SHOW(option(other, SOL_SOCKET, SO_ERROR));
+}
+
+static void streams(void) {
+    static unsigned char sent[1 << 20], received[1 << 20];
+    int listener = listen_anywhere(), waiting;
+    signal(SIGPIPE, SIG_IGN);
+    connect_to(listener);
+    SHOW_WOKEN(recv(ends[0], received, 100, MSG_PEEK));
+    SHOW(ioctl(ends[0], FIONREAD, &waiting) + waiting);
+    SHOW(read(ends[0], received, 100));
+    for (size_t position = 0; position < sizeof sent; position++) {
+        sent[position] = position % 251;
+    }
+    pthread_t writer = start(write_much, sent);
+    for (size_t total = 0; total < sizeof received;) {
+        total += read(ends[0], received + total, sizeof received - total);
+    }
+    SHOW(pthread_join(writer, NULL) + memcmp(sent, received, sizeof sent));
+
+    puts("half closed");
+    SHOW(shutdown(ends[1], SHUT_WR));
+    SHOW(read(ends[0], received, 100));
+    SHOW(write(ends[0], "reply", 5));
+    SHOW(close(ends[0]));
+    SHOW(read(ends[1], received, 100));
+    SHOW(read(ends[1], received, 100));
+
+    puts("closed with data that was not read");
+    connect_to(listener);
+    SHOW(write(ends[1], "a", 1));
+    SHOW(await_event(ends[0], POLLIN));
+    SHOW(close(ends[0]));
+    SHOW(read(ends[1], received, 100));
+    SHOW(write(ends[1], "a", 1));
+
+    puts("aborted");
+    connect_to(listener);
+    SHOW(setsockopt(ends[0], SOL_SOCKET, SO_LINGER, &(struct linger){1, 0}, sizeof(struct linger)));
+    SHOW(close(ends[0]));
+    SHOW(read(ends[1], received, 100));
+}
+
 static void machine(void) {
     uint64_t numbers[2] = {0};
     cpu_set_t cores;
@@ -530,11 +660,6 @@ static void call(void) {
     SHOW(connect(socket(AF_UNIX, SOCK_STREAM, 0), &(struct sockaddr){AF_UNIX, "server"}, sizeof(struct sockaddr)));
 }
 
-static void read_signals(void) {
-    sigset_t first = set_of(SIGUSR1);
-    SHOW(signalfd(-1, &first, 0));
-}
-
 int main(int count, char **arguments) {
     struct {
         const char *name;
@@ -543,8 +668,8 @@ int main(int count, char **arguments) {
         {"clocks", clocks},   {"futexes", futexes}, {"reads", reads},         {"polls", polls},
         {"timers", timers},   {"signals", signals}, {"processes", processes}, {"machine", machine},
         {"chances", chances}, {"spin", spin},       {"block", block},         {"serve", serve},
-        {"call", call},       {"files", files},     {"readings", readings},   {"read-signals", read_signals},
-        {"datagram", send_datagram},
+        {"call", call},       {"files", files},     {"readings", readings},   {"stops", stops},
+        {"streams", streams}, {"datagram", send_datagram}, {"connections", connections},
     };
     setvbuf(stdout, NULL, _IONBF, 0);
     for (size_t position = 0; count == 2 && position < sizeof groups / sizeof *groups; position++) {

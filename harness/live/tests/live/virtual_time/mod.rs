@@ -7,7 +7,7 @@ use std::process::{Command, Stdio};
 use std::sync::LazyLock;
 use std::time::Duration;
 
-use rashomon_core::Seed;
+use rashomon_core::{DurationRange, Seed};
 use rashomon_virtual_time::{Clocks, FOLDER, Host, Obstacle, Progress, Streams};
 
 tests! {
@@ -20,6 +20,9 @@ tests! {
     timers_are_those_of_the_kernel: check_virtual_time,
     signals_are_those_of_the_kernel: check_virtual_time,
     processes_are_those_of_the_kernel: check_virtual_time,
+    stopped_processes_and_files_of_signals_are_those_of_the_kernel: check_virtual_time,
+    connections_of_a_guest_begin_and_fail_as_those_of_the_kernel: check_virtual_time,
+    connections_of_a_guest_carry_data_and_end_as_those_of_the_kernel: check_virtual_time,
     entropy_and_cores_are_those_of_a_kernel: check_virtual_time,
     only_the_seed_decides_entropy_ids_addresses_and_the_order_of_threads: check_virtual_time,
     what_cannot_be_emulated_is_an_obstacle_with_its_cause: check_virtual_time,
@@ -56,8 +59,14 @@ fn simulate(group: &str, seed: u64) -> Result<String, Obstacle> {
     let (host, (pipe, writer)) = (Host::start()?, std::io::pipe()?);
     rustix::io::ioctl_fionbio(&pipe, true)?;
     let streams = [File::open("/dev/null")?.into(), writer.try_clone()?.into(), writer.into()];
-    let mut program =
-        host.spawn(Command::new(&*PROGRAM).arg(group).current_dir(FOLDER), &streams, Seed(seed))?;
+    let mut command = Command::new(&*PROGRAM);
+    command.arg(group).current_dir(FOLDER);
+    let mut program = match group {
+        "connections" | "streams" => {
+            host.spawn_guest(&command, &streams, DurationRange::micros(0, 0), Seed(seed))?
+        }
+        _ => host.spawn(&command, &streams, Seed(seed))?,
+    };
     let mut output = Output { pipe, text: Vec::new() };
     let mut now = Duration::from_hours(1);
     let clocks = |monotonic| Clocks { monotonic, wall: monotonic + Duration::from_hours(500_000) };
@@ -120,6 +129,18 @@ fn processes_are_those_of_the_kernel() {
     assert_same_as_real("processes");
 }
 
+fn stopped_processes_and_files_of_signals_are_those_of_the_kernel() {
+    assert_same_as_real("stops");
+}
+
+fn connections_of_a_guest_begin_and_fail_as_those_of_the_kernel() {
+    assert_same_as_real("connections");
+}
+
+fn connections_of_a_guest_carry_data_and_end_as_those_of_the_kernel() {
+    assert_same_as_real("streams");
+}
+
 fn entropy_and_cores_are_those_of_a_kernel() {
     assert_same_as_real("machine");
 }
@@ -137,8 +158,7 @@ fn what_cannot_be_emulated_is_an_obstacle_with_its_cause() {
         ("block", "a thread waits in real time, in system call 73"),
         ("serve", "it uses a socket"),
         ("datagram", "it uses a socket"),
-        ("call", "it uses a socket"),
-        ("read-signals", "it uses `signalfd`"),
+        ("call", "it uses a socket of a server outside the simulation: server"),
     ] {
         let found = simulate(group, 1).unwrap_err().to_string();
         assert!(found.starts_with(cause), "{group}: {found}");

@@ -28,8 +28,8 @@ use crate::progress::{Event, NoObserver, Observer};
 const RUNS: &str = "runs";
 const FAILURE: &str = "failure";
 
-/// The schedule, the variables that its system file needs, and the secrets.
-type Order = (String, BTreeMap<String, String>, String);
+/// The schedule, whether known findings count, the variables that its system file needs, and the secrets.
+type Order = (String, bool, BTreeMap<String, String>, String);
 
 /// The files of a run by their paths in its folder, without the data of its nodes.
 #[derive(Debug, Default)]
@@ -104,7 +104,7 @@ fn attempt(
             Source::Plan(plan) => Schedule::generated(plan.clone()).to_text(),
             Source::Schedule(schedule) => schedule.to_text(),
         };
-        let order: Order = (text, secrets::variables(), secrets::export());
+        let order: Order = (text, plan.uses_known, secrets::variables(), secrets::export());
         let program = program_of(plan).expect("only servers have a guest");
         let (chance, tick) =
             ((plan.seed, plan.simulation.timing.message), &mut |now| observer.event(&Event::Tick(now)));
@@ -180,7 +180,8 @@ impl Files {
 /// The main function of a guest.
 pub fn serve_as_guest() -> Result<(), Box<dyn Error>> {
     static INTERRUPTED: AtomicBool = AtomicBool::new(false);
-    let (text, variables, exported): Order = serde_json::from_slice(&Guest::take_order(&INTERRUPTED)?)?;
+    let (text, use_known, variables, exported): Order =
+        serde_json::from_slice(&Guest::take_order(&INTERRUPTED)?)?;
     secrets::import(&exported)?;
     for (name, value) in &variables {
         secrets::define(name, value);
@@ -191,7 +192,7 @@ pub fn serve_as_guest() -> Result<(), Box<dyn Error>> {
         out: Path::new(Guest::FOLDER).join(RUNS),
         executable: "/proc/self/exe".into(),
         host: Host::Guest,
-        use_known: true,
+        use_known,
         // Deleting the data is left to the end of the guest.
         keep_data: true,
         ..Settings::default()

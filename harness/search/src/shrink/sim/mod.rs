@@ -40,8 +40,8 @@ pub enum NotShrunk {
     /// The run is not invalid.
     #[error("the run is {0}, not invalid")]
     NotInvalid(Validity),
-    /// The time limit or an interruption came before the first attempt.
-    #[error("there was no time for an attempt")]
+    /// The time limit or an interruption came before an attempt had failed.
+    #[error("the time was up before a smaller run had failed")]
     NoTime,
     /// The schedule of the run does not fail.
     #[error("repeated from its schedule, the run does not fail with {0}")]
