@@ -152,7 +152,8 @@ fn report_changes(check: &Check, cancelled: &AtomicBool, report: impl Fn(bool)) 
             passes = !passes;
             report(passes);
         }
-        // Run expensive checks less often, to leave CPU time for the nodes. Virtual time hides what they cost.
+        // Run expensive checks less often, to leave CPU time for the nodes. Virtual time hides what they
+        // cost.
         let least = if guest::is_active() { CHECK_INTERVAL * 4 } else { CHECK_INTERVAL };
         pause((start.elapsed() * 4).clamp(least, CHECK_INTERVAL * 8), cancelled);
     }

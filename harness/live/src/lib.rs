@@ -10,8 +10,8 @@
 //! terms that they share. The small ones are the modules of this crate that come after `world`. The rest of
 //! the harness reaches the parts only through this crate.
 //!
-//! [`SimulatedProgram`] uses some of the same parts to run a program in the simulated world. In a [`Guest`], the
-//! whole live world runs in virtual time.
+//! [`SimulatedProgram`] uses some of the same parts to run a program in the simulated world. In a [`Guest`],
+//! the whole live world runs in virtual time.
 
 #![forbid(unsafe_code)]
 

@@ -1,7 +1,8 @@
 //! Where the nodes of an external program run, and which clock measures a command.
 //!
-//! Commands use this machine, in real time or as a guest. Our own tests replace it with a [`VirtualHost`], whose model programs
-//! run in virtual time. Budgets, control runs, fresh clusters and verdicts use the same code on both.
+//! Commands use this machine, in real time or as a guest. Our own tests replace it with a [`VirtualHost`],
+//! whose model programs run in virtual time. Budgets, control runs, fresh clusters and verdicts use the same
+//! code on both.
 
 use std::fmt::Debug;
 use std::sync::Arc;

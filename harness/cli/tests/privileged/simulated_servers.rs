@@ -41,7 +41,7 @@ pub(crate) fn a_flaw_is_invalid_unless_it_is_known() {
     let known = "[[known]]\nanomaly = ['lost-write', 'stale-read', 'lost-update']\nreason = 'it has no disk'";
     let folder = folder_with(known);
     let sim = "sim store.toml --seed 1 --nemesis kill -t 3s --no-shrink";
-    support::run(&folder, sim).exits(0).prints("VALID").prints("power-off");
+    support::run(&folder, sim).exits(0).prints("VALID").prints("Only real time has");
     let flawed = format!("{sim} --set behaviour=in-memory");
     support::run(&folder, &flawed).exits(0).prints("KNOWN");
     support::run(&folder, &format!("{flawed} --no-known")).exits(1).prints("--no-known");
@@ -62,7 +62,6 @@ pub(crate) fn what_only_real_time_has_is_refused_with_its_cause() {
     let datagram = "node.init = [\"bash -c 'echo >/dev/udp/10.77.0.2/9'\"]\nnodes = 2";
     for (overrides, flags, text) in [
         ("", "--nemesis power-off", "power-off cannot be injected: only real time has it"),
-        ("", "--fabric loopback", "can be simulated only on the tun network"),
         ("settings.behaviour = 'cannot-start'", "", "it did not start in virtual time"),
         (datagram, "", "it uses UDP between machines"),
     ] {

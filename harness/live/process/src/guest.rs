@@ -1,7 +1,8 @@
 //! What a *guest* asks of its scheduler.
 //!
-//! To simulate servers, a whole live run takes place in virtual time. Its harness and its supervisors are then
-//! the guest. They work as usual, except that they leave TCP and the clocks of programs to the scheduler.
+//! To simulate servers, a whole live run takes place in virtual time. Its harness and its supervisors are
+//! then the guest. They work as usual, except that they leave TCP and the clocks of programs to the
+//! scheduler.
 
 use std::fs::{self, File};
 use std::io;

@@ -21,8 +21,8 @@ pub(super) fn date(seed: Seed) -> Duration {
     FIRST_DATE + within(YEAR, seed)
 }
 
-/// A time at which the certificates in a folder or in its subfolders are valid, if there are any: within an hour
-/// after the newest was issued.
+/// A time at which the certificates in a folder or in its subfolders are valid, if there are any: within an
+/// hour after the newest was issued.
 pub(super) fn date_of_certificates(folder: &Path, seed: Seed) -> Option<Duration> {
     let entries =
         |folder: &Path| fs::read_dir(folder).into_iter().flatten().flatten().map(|entry| entry.path());

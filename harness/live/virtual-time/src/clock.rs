@@ -91,8 +91,8 @@ impl Clock {
 
     /// Shows the clocks of this process.
     ///
-    /// The readings of the harness take no time. Their number depends on its allocator, and so on paths and on
-    /// what `/proc` says.
+    /// The readings of the harness take no time. Their number depends on its allocator, and so on paths and
+    /// on what `/proc` says.
     pub(crate) fn show(&mut self, process: &Process) {
         let (readings, now) = (self.page.readings(), self.now().as_nanos() as u64);
         let count = readings.wall_readings.swap(0, Relaxed);

@@ -33,8 +33,8 @@ pub(crate) struct Process {
     pub(crate) signal_pipes: Vec<SignalPipe>,
     /// Whether its parent is outside of its PID namespace.
     is_visitor: bool,
-    /// Whether it is the first process of a PID namespace, and has ended. The kernel reports that only when all
-    /// visitors of the namespace have been waited for.
+    /// Whether it is the first process of a PID namespace, and has ended. The kernel reports that only when
+    /// all visitors of the namespace have been waited for.
     is_lingering: bool,
 }
 
@@ -151,8 +151,8 @@ impl Scheduler {
         Ok(())
     }
 
-    /// Waits for the processes that the kernel kills when the first one of their namespace ends. Returns whether
-    /// that one lingers.
+    /// Waits for the processes that the kernel kills when the first one of their namespace ends. Returns
+    /// whether that one lingers.
     fn end_namespace(&mut self, first: u32, namespace: u64) -> Result<bool, Obstacle> {
         let is_member = |other: &&Process| {
             other.id != first && !other.is_lingering && other.ids.iter().any(|id| id.namespace == namespace)

@@ -72,8 +72,8 @@ pub struct Scheduler {
     pub(crate) birth: Option<Birth>,
     /// The signals that may have been sent since the threads were last looked at.
     pub(crate) signals: Vec<Sent>,
-    /// The processes that have ended in a PID namespace to which their parent does not belong, and may not have
-    /// been waited for. Each comes after its namespace.
+    /// The processes that have ended in a PID namespace to which their parent does not belong, and may not
+    /// have been waited for. Each comes after its namespace.
     pub(crate) ended_visitors: Vec<(u64, u32)>,
     /// Only a guest has one.
     pub(crate) network: Option<Network>,
@@ -218,7 +218,8 @@ impl Scheduler {
         Ok(descriptors::wake_ready(&mut self.threads).map(drop)?)
     }
 
-    /// Wakes the threads for which the turns so far have made a descriptor ready. Returns whether there are any.
+    /// Wakes the threads for which the turns so far have made a descriptor ready. Returns whether there are
+    /// any.
     fn wake_after_turns(&mut self) -> Result<bool, Obstacle> {
         if !std::mem::take(&mut self.has_had_turn) && self.network.is_some() {
             return Ok(false);

@@ -18,8 +18,8 @@ pub(crate) struct Account {
     /// Whether the account keeps root's permission to read all files. It needs that permission if its folders
     /// are below a private folder such as `/root`.
     reads_all: bool,
-    /// Whether only the program sees these ids. That is so in the virtual time of an ordinary user, who is root
-    /// there and has no other ids.
+    /// Whether only the program sees these ids. That is so in the virtual time of an ordinary user, who is
+    /// root there and has no other ids.
     is_pose: bool,
 }
 

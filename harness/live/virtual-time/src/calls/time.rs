@@ -14,8 +14,9 @@ use crate::threads::{Answer, Awaited, Interruption, Rest, Thread, Wait};
 
 /// The ticks that `times` counts in a second.
 const TICKS: u128 = 100;
-/// In a guest, a sleep below this is *tiny*. It becomes a *doze* of [`DOZE`], unless a thread of its process waits
-/// for the disk. Go's runtime sleeps like that to find such threads, which took a third of all turns of etcd.
+/// In a guest, a sleep below this is *tiny*. It becomes a *doze* of [`DOZE`], unless a thread of its process
+/// waits for the disk. Go's runtime sleeps like that to find such threads, which took a third of all turns of
+/// etcd.
 const TINY: Duration = Duration::from_micros(50);
 const DOZE: Duration = Duration::from_millis(5);
 

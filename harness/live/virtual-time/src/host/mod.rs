@@ -59,7 +59,8 @@ impl Host {
     /// Creates the namespaces. An error says what this machine lacks.
     pub fn start() -> io::Result<Host> {
         calls::patch()?;
-        // We have a descriptor for each socket and each waiting thread of all runs. Programs inherit the limit.
+        // We have a descriptor for each socket and each waiting thread of all runs. Programs inherit the
+        // limit.
         let Rlimit { current, maximum } = getrlimit(Resource::Nofile);
         let current = current.map(|current| current.max(OPEN_FILES.min(maximum.unwrap_or(u64::MAX))));
         setrlimit(Resource::Nofile, Rlimit { current, maximum })?;

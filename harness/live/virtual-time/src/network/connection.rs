@@ -116,7 +116,8 @@ impl Connection {
         self.protocol.set_probes(keepalive.filter(|(first, _)| *first <= now).map(|(_, interval)| interval));
         stack.send(now, &mut self.protocol);
         let next_packet = stack.deadline(now, &self.protocol);
-        // No other connection gets the same ports soon, so `TimeWait` need only send its last acknowledgement.
+        // No other connection gets the same ports soon, so `TimeWait` need only send its last
+        // acknowledgement.
         let is_over = state == State::Closed
             || state == State::TimeWait && next_packet.is_none_or(|next| next > now + 2 * ACK_DELAY);
         Ok(match (is_over, self.has_all_input) {

@@ -226,7 +226,8 @@ impl Network {
         self.advance(id, Some(packet), now)
     }
 
-    /// The listener that gets a connection. One with the very address comes first, and equal ones share the work.
+    /// The listener that gets a connection. One with the very address comes first, and equal ones share the
+    /// work.
     fn listener_for(&self, machine: MachineId, Ends { local, remote }: Ends) -> Option<SocketId> {
         let mut found = self.machines[machine.0].ports.get(&local.port())?.clone();
         found.retain(|id| {

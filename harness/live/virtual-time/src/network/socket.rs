@@ -1,7 +1,7 @@
 //! The sockets of programs, and what their calls do to them.
 //!
-//! A program has one end of a pair of Unix sockets, so the kernel does its reads, writes and polls. A listener
-//! has one unread byte while connections wait, which makes it readable.
+//! A program has one end of a pair of Unix sockets, so the kernel does its reads, writes and polls. A
+//! listener has one unread byte while connections wait, which makes it readable.
 
 use std::collections::VecDeque;
 use std::net::{Ipv4Addr, SocketAddrV4};

@@ -28,8 +28,8 @@ pub(super) struct Ends {
 }
 
 impl Ends {
-    /// The ends as the receiver of a packet sees them, and whether the packet opens a connection. `None` unless
-    /// it is TCP.
+    /// The ends as the receiver of a packet sees them, and whether the packet opens a connection. `None`
+    /// unless it is TCP.
     pub(super) fn of_packet(packet: &[u8]) -> Option<(Ends, bool)> {
         let ip = Ipv4Packet::new_checked(packet).ok().filter(|ip| ip.next_header() == IpProtocol::Tcp)?;
         let segment = TcpPacket::new_checked(ip.payload()).ok()?;

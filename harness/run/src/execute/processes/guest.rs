@@ -40,8 +40,8 @@ pub(in crate::execute) fn program_of(plan: &Plan) -> Option<&Program> {
     plan.system.kind.program().filter(|_| !plan.system.conventions().uses_pipes)
 }
 
-/// Checks that this machine can simulate the program of a plan. The first call must be made while this process has
-/// a single thread.
+/// Checks that this machine can simulate the program of a plan. The first call must be made while this
+/// process has a single thread.
 pub fn check_simulation(plan: &Plan) -> Result<(), String> {
     if program_of(plan).is_some() {
         rashomon_live::check_tun(false).map_err(|error| error.to_string())?;
@@ -217,8 +217,8 @@ fn not_started(reason: &str) -> String {
     )
 }
 
-/// Refuses servers whose files would outlive their run. The next seed would depend on them, and seeds run side by
-/// side.
+/// Refuses servers whose files would outlive their run. The next seed would depend on them, and seeds run
+/// side by side.
 pub(super) fn check_paths(world: &LiveWorld) -> Result<(), WorldError> {
     let of_node = |node: &NodeId| Some((*node, outside::paths(world, *node, Path::new("/tmp")).next()?));
     match rashomon_core::World::nodes(world).iter().find_map(of_node) {

@@ -54,8 +54,9 @@ pub(super) fn encode(address: SocketAddrV4, is_ipv6: bool) -> Vec<u8> {
     [&begin(libc::AF_INET6)[..], &[0; 4], &ip.octets(), &[0; 4]].concat()
 }
 
-/// Writes as much of a value as fits into the buffer in the argument at this position. The next argument points
-/// to the size of that buffer, which becomes the size of the value. Returns how many bytes have fitted.
+/// Writes as much of a value as fits into the buffer in the argument at this position. The next argument
+/// points to the size of that buffer, which becomes the size of the value. Returns how many bytes have
+/// fitted.
 pub(super) fn report(call: Call, position: usize, value: &[u8]) -> Result<usize> {
     let room = usize::try_from(call.read_int(call.argument(position + 1))?).map_err(|_| Errno::INVAL)?;
     let count = value.len().min(room);

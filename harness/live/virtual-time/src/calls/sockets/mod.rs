@@ -1,5 +1,5 @@
-//! Sockets. The TCP of a guest is emulated. All other sockets are real, and must not reach anything outside of
-//! the simulation.
+//! Sockets. The TCP of a guest is emulated. All other sockets are real, and must not reach anything outside
+//! of the simulation.
 
 mod address;
 pub(super) mod options;
