@@ -31,6 +31,7 @@ pub struct Plan {
 
 /// What a [`Plan`] says.
 #[derive(Clone, Debug)]
+#[expect(clippy::struct_excessive_bools, reason = "the values are independent")]
 pub struct Values {
     /// The system under test.
     pub system: Arc<System>,

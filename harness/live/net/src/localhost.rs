@@ -165,8 +165,7 @@ impl Localhosts {
 fn share(machine: &Machine, address: Ipv4Addr, ports: SharedPorts) -> io::Result<()> {
     machine.run(move || {
         if guest::is_active() {
-            let (own, remote) = (ports.own.to_vec(), ports.remote.to_vec());
-            return Request::SharePorts { own, remote }.send().map(drop);
+            return Request::SharePorts { own: ports.own, remote: ports.remote }.send().map(drop);
         }
         nftables::share_localhost(address, &ports.own, &ports.remote)?;
         tun::limit_loopback()?;

@@ -154,6 +154,11 @@ impl Clock {
             return self.now();
         }
         self.page.readings().wall_readings.fetch_add(1, Relaxed);
+        self.wall_time()
+    }
+
+    /// What the wall clock shows. This does not count as a reading of a program.
+    pub(crate) fn wall_time(&self) -> Duration {
         self.now() + Duration::from_nanos(self.page.readings().wall_offset.load(Relaxed))
     }
 

@@ -11,6 +11,7 @@ use rashomon_linux::seccomp::Observer;
 use rustix::process::{Signal, pidfd_send_signal};
 
 use crate::arrivals::Birth;
+use crate::calls::files::Changes;
 use crate::calls::signals::Sent;
 use crate::calls::sockets::SocketFile;
 use crate::calls::timers::Timers;
@@ -63,6 +64,7 @@ pub struct Scheduler {
     /// The id of the first process in its own namespace.
     pub(crate) inner_id: i32,
     pub(crate) data: Data,
+    pub(crate) changes: Changes,
     pub(crate) clock: Clock,
     /// In the order of their starts.
     pub(crate) threads: Vec<Thread>,
@@ -124,6 +126,7 @@ impl Scheduler {
             socket_files: Vec::new(),
             choices: seed.split("choices").rng(),
             entropy: seed.split("entropy").rng(),
+            changes: Changes::new(),
             futex_waits: 0,
             syncs: 0,
             refused: None,
@@ -209,7 +212,7 @@ impl Scheduler {
         match &mut self.network {
             Some(_) if self.has_had_turn => return self.wake_after_turns().map(drop),
             Some(network) if network.deadline().is_some_and(|deadline| deadline <= now) => {
-                network.catch_up(now)?
+                network.catch_up(now)?;
             }
             // Nothing else reaches a guest, except for its interruption, which may be noticed later.
             Some(_) => return Ok(()),
@@ -235,10 +238,11 @@ impl Scheduler {
             self.has_had_turn = true;
             self.show_clocks(call.process);
             let mut wait = calls::begin(self, call)?;
-            self.passes = if wait.at_deadline == Answer::Pass { self.passes + 1 } else { 0 };
-            if self.passes > MAX_PASSES {
+            let with_turn = wait.at_deadline.instead_of_pass();
+            self.passes = if with_turn.is_some() { self.passes + 1 } else { 0 };
+            if let Some(answer) = with_turn.filter(|_| self.passes > MAX_PASSES) {
                 self.passes = 0;
-                wait = Wait::delayed(Answer::Execute, self.clock.after(SHORT));
+                wait = Wait::delayed(answer, self.clock.after(SHORT));
             }
             if self.passes == 0 {
                 self.clock.advance(CALL);
@@ -260,7 +264,7 @@ impl Scheduler {
     fn choose(&mut self) -> Option<usize> {
         let waits =
             || self.threads.iter().enumerate().filter_map(|(at, thread)| Some((at, thread.active_wait()?)));
-        if let Some((position, _)) = waits().find(|(_, wait)| wait.at_deadline == Answer::Pass) {
+        if let Some((position, _)) = waits().find(|(_, wait)| wait.at_deadline.instead_of_pass().is_some()) {
             return Some(position);
         }
         let all_due = || waits().filter(|(_, wait)| wait.is_due(&self.clock));
@@ -299,11 +303,12 @@ impl Scheduler {
         let answer = calls::decide(self, call, answer)?;
         match answer {
             Answer::Return(value) => self.observer.succeed(call.pending, value)?,
+            Answer::PassWithZero => self.observer.succeed(call.pending, 0)?,
             Answer::Fail(errno) => self.observer.fail(call.pending, errno.raw_os_error())?,
             _ => self.observer.proceed(call.pending)?,
         }
         match answer {
-            Answer::Return(_) | Answer::Fail(_) | Answer::Execute | Answer::Pass => {}
+            Answer::Return(_) | Answer::Fail(_) | Answer::Execute | Answer::Pass | Answer::PassWithZero => {}
             Answer::Clone(flags) => {
                 self.threads[position].is_in_vfork = flags & libc::CLONE_VFORK as u64 != 0;
                 let is_thread = flags & libc::CLONE_THREAD as u64 != 0;

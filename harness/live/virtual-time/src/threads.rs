@@ -65,6 +65,8 @@ pub(crate) enum Answer {
     /// Like `Execute`, but the call takes no time, and no other thread gets a turn. So a run does not depend
     /// on how a program is loaded, or on whether its caches exist.
     Pass,
+    /// Like `Pass`, but the scheduler has carried out the call, which returns 0.
+    PassWithZero,
     /// The kernel executes a call that starts a thread or a process, with these flags of `clone`.
     Clone(u64),
     /// The call sends a signal.
@@ -75,6 +77,17 @@ pub(crate) enum Answer {
     Exit,
     /// The kernel ends the process.
     ExitProcess,
+}
+
+impl Answer {
+    /// The same answer for a call that takes a turn, if this one takes none.
+    pub(crate) fn instead_of_pass(self) -> Option<Answer> {
+        match self {
+            Answer::Pass => Some(Answer::Execute),
+            Answer::PassWithZero => Some(Answer::Return(0)),
+            _ => None,
+        }
+    }
 }
 
 /// The event that ends a wait before its deadline.

@@ -44,8 +44,8 @@ const SERVICE_CAUSES: &[&str] = &[
 /// The usual causes in a program.
 const PROGRAM_CAUSES: &[&str] = &[
     "the instructions `rdtsc` and `rdrand`, which read the real time and real entropy",
-    "files outside of its working folder that change, such as those in /proc, or the times of files",
-    "a thread that writes to a full pipe while another one runs",
+    "files outside of its data folder that change, such as those in /proc",
+    "a blocking write that does not fit into its pipe, or one of more than 100 kB to a socket",
 ];
 
 /// The first difference between two runs of one seed. `Display` explains it in several lines.

@@ -137,6 +137,10 @@ static int is_recent(long seconds) {
     return labs(seconds - time(NULL)) < LONG_S;
 }
 
+static int is_before(struct timespec one, struct timespec other) {
+    return one.tv_sec < other.tv_sec || (one.tv_sec == other.tv_sec && one.tv_nsec < other.tv_nsec);
+}
+
 static void files(void) {
     struct stat status;
     struct statx extended;
@@ -151,6 +155,22 @@ static void files(void) {
     SHOW(statx(open(".", O_RDONLY), "log", 0, STATX_MTIME, &extended) == 0 && is_recent(extended.stx_mtime.tv_sec));
     SHOW(futimens(file, (struct timespec[]){{7, 0}, {7, 0}}) + fstat(file, &status) + status.st_mtime);
     SHOW(fallocate(file, 0, 0, 1 << 20) + fstat(file, &status) + status.st_size);
+    SHOW(is_recent(status.st_ctime) && status.st_uid == getuid() && status.st_gid == getgid());
+    printf("%o %ld\n", status.st_mode, status.st_nlink);
+    SHOW(statx(file, "", AT_EMPTY_PATH, STATX_BASIC_STATS, &extended) == 0 && extended.stx_ino == status.st_ino);
+    SHOW(is_recent(extended.stx_ctime.tv_sec) && extended.stx_uid == getuid() && extended.stx_gid == getgid());
+    printf("%o %d %lld\n", extended.stx_mode, extended.stx_nlink, extended.stx_size);
+    SHOW(symlink("log", "link") == 0 && lstat("link", &status) == 0 && S_ISLNK(status.st_mode));
+
+    struct stat later;
+    int other = open("other", O_CREAT | O_WRONLY, 0600);
+    SHOW(unlink("other"));
+    SHOW(write(file, "d", 1) + nanosleep(SHORT, NULL) + write(other, "e", 1));
+    SHOW(fstat(other, &later) + nanosleep(SHORT, NULL) + fstat(file, &status));
+    SHOW(is_recent(later.st_mtime) && is_before(status.st_mtim, later.st_mtim));
+    SHOW(fchmod(file, 0400) + fstat(file, &status));
+    SHOW(is_before(later.st_ctim, status.st_ctim) && is_before(status.st_mtim, later.st_mtim));
+    SHOW(connect(socket(AF_UNIX, SOCK_STREAM, 0), &(struct sockaddr){AF_UNIX, "."}, sizeof(struct sockaddr)));
     SHOW(stat("missing", &status));
     SHOW(syscall(SYS_stat, NULL, &status));
     SHOW(connect(socket(AF_UNIX, SOCK_STREAM, 0), &(struct sockaddr){AF_UNIX, "missing"}, sizeof(struct sockaddr)));
@@ -179,6 +199,7 @@ static void futexes(void) {
     SHOW(futex(NULL, FUTEX_WAIT_PRIVATE, 0, NULL, NULL, 0));
     SHOW(futex(words, FUTEX_WAKE_BITSET_PRIVATE, 1, NULL, NULL, 0));
     SHOW(futex(words, FUTEX_WAKE_PRIVATE, 1, NULL, NULL, 0));
+    SHOW(futex(words, FUTEX_UNLOCK_PI_PRIVATE, 0, NULL, NULL, 0));
     SHOW_SLOW(futex(words, FUTEX_WAIT_PRIVATE, 0, SHORT, NULL, 0));
     SHOW_SLOW(futex(words, FUTEX_WAIT_BITSET_PRIVATE, 0, soon(CLOCK_MONOTONIC), NULL, -1));
     SHOW_SLOW(futex(words, FUTEX_WAIT_BITSET | FUTEX_CLOCK_REALTIME, 0, soon(CLOCK_REALTIME), NULL, -1));
@@ -322,6 +343,7 @@ static void timers(void) {
     SHOW(syscall(SYS_getitimer, ITIMER_REAL, &interval) + interval.it_interval.tv_usec);
     SHOW(syscall(SYS_setitimer, ITIMER_REAL, &(struct itimerval){0}, &interval) + interval.it_interval.tv_usec);
     SHOW(syscall(SYS_getitimer, ITIMER_PROF, &interval));
+    SHOW(setitimer(ITIMER_PROF, &(struct itimerval){{0}, {LONG_S, 0}}, &interval) + interval.it_value.tv_sec);
 
     int timer;
     sigset_t signals = set_of(SIGUSR1);
@@ -596,6 +618,29 @@ static void streams(void) {
     SHOW(read(ends[1], received, 100));
 }
 
+static void socket_limits(void) {
+    static char bytes[1 << 12];
+    struct timeval timeout = {0, 2 * SHORT_MS * 1000};
+    int listener = listen_anywhere(), sent = 0;
+    SHOW(setsockopt(listener, SOL_SOCKET, SO_RCVTIMEO, &timeout, sizeof timeout));
+    connect_to(listener);
+    SHOW_SLOW(read(ends[0], bytes, 1));
+    while (sent < 1000 && send(ends[1], bytes, 10, MSG_DONTWAIT) == 10) {
+        sent++;
+    }
+    SHOW(sent);
+    SHOW(setsockopt(ends[1], SOL_SOCKET, SO_SNDTIMEO, &timeout, sizeof timeout));
+    while (write(ends[1], bytes, sizeof bytes) > 0) {
+    }
+    puts(strerror(errno));
+
+    puts("a closed connection keeps its address");
+    listener = listen_anywhere();
+    connect_to(listener);
+    SHOW(close(listener) + close(ends[0]) + read(ends[1], bytes, 1) + close(ends[1]) + nanosleep(SHORT, NULL));
+    SHOW(bind(socket(AF_INET, SOCK_STREAM, 0), SERVER));
+}
+
 static void machine(void) {
     uint64_t numbers[2] = {0};
     cpu_set_t cores;
@@ -656,7 +701,7 @@ static void send_datagram(void) {
 }
 
 static void call(void) {
-    SHOW(creat("server", 0600));
+    SHOW(mknod("server", S_IFSOCK | 0600, 0));
     SHOW(connect(socket(AF_UNIX, SOCK_STREAM, 0), &(struct sockaddr){AF_UNIX, "server"}, sizeof(struct sockaddr)));
 }
 
@@ -670,6 +715,7 @@ int main(int count, char **arguments) {
         {"chances", chances}, {"spin", spin},       {"block", block},         {"serve", serve},
         {"call", call},       {"files", files},     {"readings", readings},   {"stops", stops},
         {"streams", streams}, {"datagram", send_datagram}, {"connections", connections},
+        {"socket-limits", socket_limits},
     };
     setvbuf(stdout, NULL, _IONBF, 0);
     for (size_t position = 0; count == 2 && position < sizeof groups / sizeof *groups; position++) {

@@ -23,6 +23,7 @@ tests! {
     stopped_processes_and_files_of_signals_are_those_of_the_kernel: check_virtual_time,
     connections_of_a_guest_begin_and_fail_as_those_of_the_kernel: check_virtual_time,
     connections_of_a_guest_carry_data_and_end_as_those_of_the_kernel: check_virtual_time,
+    sockets_of_a_guest_time_out_and_keep_their_ports_as_those_of_the_kernel: check_virtual_time,
     entropy_and_cores_are_those_of_a_kernel: check_virtual_time,
     only_the_seed_decides_entropy_ids_addresses_and_the_order_of_threads: check_virtual_time,
     what_cannot_be_emulated_is_an_obstacle_with_its_cause: check_virtual_time,
@@ -62,7 +63,7 @@ fn simulate(group: &str, seed: u64) -> Result<String, Obstacle> {
     let mut command = Command::new(&*PROGRAM);
     command.arg(group).current_dir(FOLDER);
     let mut program = match group {
-        "connections" | "streams" => {
+        "connections" | "streams" | "socket-limits" => {
             host.spawn_guest(&command, &streams, DurationRange::micros(0, 0), Seed(seed))?
         }
         _ => host.spawn(&command, &streams, Seed(seed))?,
@@ -139,6 +140,10 @@ fn connections_of_a_guest_begin_and_fail_as_those_of_the_kernel() {
 
 fn connections_of_a_guest_carry_data_and_end_as_those_of_the_kernel() {
     assert_same_as_real("streams");
+}
+
+fn sockets_of_a_guest_time_out_and_keep_their_ports_as_those_of_the_kernel() {
+    assert_same_as_real("socket-limits");
 }
 
 fn entropy_and_cores_are_those_of_a_kernel() {

@@ -186,7 +186,12 @@ pub(super) fn send(scheduler: &mut Scheduler, call: Call, flags: i32) -> Begun {
         }
         sockets::check_peer(scheduler, call, &file)?;
     }
-    if status.st_dev != scheduler.data.device || scheduler.is_harness(call.process) {
+    if FileType::from_raw_mode(status.st_mode) != FileType::RegularFile || scheduler.is_harness(call.process)
+    {
+        return Ok(Answer::Pass.into());
+    }
+    super::files::note_write(scheduler, &status);
+    if status.st_dev != scheduler.data.device {
         return Ok(Answer::Pass.into());
     }
     let disk = fstatvfs(&file)?;

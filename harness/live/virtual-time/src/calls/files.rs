@@ -1,54 +1,175 @@
 //! The times and the space of files.
 //!
-//! The kernel sets the times from the real clock, so a program would find each new file years old. A changed
-//! file therefore gets the virtual time when a program next asks for its status.
+//! The kernel sets the times from the real clock, so a program would find each new file years old. The
+//! scheduler therefore notes the virtual time of each change, and reports the status of such files itself.
 
-use std::fs::{File, FileTimes};
+use std::collections::BTreeMap;
+use std::fs;
 use std::os::unix::fs::MetadataExt;
 use std::path::Path;
-use std::time::{Duration, SystemTime};
+use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
-use rustix::fs::{fstat as status_of, ftruncate};
+use rustix::fs::{
+    AtFlags, CWD, FileType, Stat, Statx, StatxFlags, StatxTimestamp, Timespec, Timestamps,
+    fstat as status_of, ftruncate, makedev, statx, utimensat,
+};
 
+use super::status::{self, Format};
 use super::{Begun, Call, returns};
 use crate::Scheduler;
-use crate::threads::Answer;
+use crate::threads::{Answer, Wait};
 
-/// The clock of the kernel's files lags behind the real one by less than this.
-const LAG: Duration = Duration::from_secs(1);
+/// The latest changes of files, by device and inode.
+pub(crate) type Changes = BTreeMap<(u64, u64), Change>;
 
-/// `stat` and `lstat`.
+/// The virtual times of the changes of one file.
+#[derive(Debug, Default)]
+pub(crate) struct Change {
+    /// That of the last write, until it has become the file's time of modification.
+    content: Option<Duration>,
+    /// That of the last change of any kind. No call can set this time of a file.
+    status: Duration,
+}
+
+/// The file that a call means.
+struct Name {
+    folder: i32,
+    /// The address of a path from that folder. Without it, the folder itself is meant.
+    path: Option<u64>,
+    flags: i32,
+}
+
+impl Name {
+    fn of_path(call: Call, flags: i32) -> Name {
+        Name { folder: libc::AT_FDCWD, path: Some(call.argument(0)), flags }
+    }
+
+    fn of_descriptor(call: Call) -> Name {
+        Name { folder: call.int(0), path: None, flags: 0 }
+    }
+
+    fn of_both(call: Call, flags: i32) -> Name {
+        Name { folder: call.int(0), path: call.pointer(1), flags }
+    }
+
+    /// The status of the file with virtual times, if it has changed in this run. Otherwise the real call has
+    /// the right answer or error.
+    fn look_up(&self, scheduler: &mut Scheduler, call: Call) -> Option<Statx> {
+        if scheduler.is_harness(call.process) {
+            return None;
+        }
+        let name = self.path.map(|address| call.read_text(address)).transpose().ok()?;
+        let name = match name {
+            Some(name) if name.is_empty() && self.flags & libc::AT_EMPTY_PATH == 0 => return None,
+            other => other.unwrap_or_default(),
+        };
+        // A descriptor is a link in `/proc`.
+        let follows = name.is_empty() || self.flags & libc::AT_SYMLINK_NOFOLLOW == 0;
+        let flags = if follows { AtFlags::empty() } else { AtFlags::SYMLINK_NOFOLLOW };
+        let path = call.reach(self.folder, &name);
+        let status = statx(CWD, &path, flags, StatxFlags::BASIC_STATS | StatxFlags::MNT_ID).ok()?;
+        is_own(scheduler, call, &status).then(|| with_virtual_times(scheduler, &path, status))?
+    }
+}
+
+fn key(status: &Statx) -> (u64, u64) {
+    (makedev(status.stx_dev_major, status.stx_dev_minor), status.stx_ino)
+}
+
+/// Whether the kernel has read this time from its clock during the run.
+fn is_real(scheduler: &Scheduler, time: StatxTimestamp) -> bool {
+    let time = UNIX_EPOCH + Duration::new(time.tv_sec.try_into().unwrap_or_default(), time.tv_nsec);
+    (scheduler.data.created..=SystemTime::now()).contains(&time)
+}
+
+/// Whether a file has changed in this run, and disappears with it.
+fn is_own(scheduler: &Scheduler, call: Call, status: &Statx) -> bool {
+    let is_in_own_tmp = || {
+        let seen =
+            statx(CWD, call.reach(libc::AT_FDCWD, b"/tmp"), AtFlags::empty(), StatxFlags::MNT_ID).ok()?;
+        Some(seen.stx_mnt_id == status.stx_mnt_id && key(&seen).0 != fs::metadata("/tmp").ok()?.dev())
+    };
+    matches!(FileType::from_raw_mode(status.stx_mode.into()), FileType::RegularFile | FileType::Directory)
+        && is_real(scheduler, status.stx_ctime)
+        && (key(status).0 == scheduler.data.device || is_in_own_tmp() == Some(true))
+}
+
+fn with_virtual_times(scheduler: &mut Scheduler, path: &Path, mut status: Statx) -> Option<Statx> {
+    let set = |field: &mut StatxTimestamp, time: Duration| {
+        (field.tv_sec, field.tv_nsec) = (time.as_secs().cast_signed(), time.subsec_nanos());
+    };
+    let now = scheduler.clock.wall_time();
+    let [was_modified, was_read] = [status.stx_mtime, status.stx_atime].map(|time| is_real(scheduler, time));
+    let change = scheduler.changes.entry(key(&status)).or_insert(Change { content: None, status: now });
+    if was_modified {
+        // Other changes than writes, such as those through a mapping, count from now.
+        let written = change.content.take().unwrap_or(now);
+        change.status = change.status.max(written);
+        // A real time then shows the next change.
+        let time = Timespec::try_from(written).ok()?;
+        utimensat(CWD, path, &Timestamps { last_access: time, last_modification: time }, AtFlags::empty())
+            .ok()?;
+        set(&mut status.stx_mtime, written);
+    }
+    if was_modified || was_read {
+        status.stx_atime = status.stx_mtime;
+    }
+    set(&mut status.stx_ctime, change.status);
+    Some(status)
+}
+
+/// Notes that a program writes to the file with this status.
+pub(super) fn note_write(scheduler: &mut Scheduler, status: &Stat) {
+    let now = scheduler.clock.wall_time();
+    scheduler.changes.insert((status.st_dev, status.st_ino), Change { content: Some(now), status: now });
+}
+
+/// Answers a call that wants the status of a file at this address.
+fn report(scheduler: &mut Scheduler, call: Call, name: &Name, format: Format, address: u64) -> Begun {
+    let Some(found) = name.look_up(scheduler, call) else { return Ok(Answer::Pass.into()) };
+    call.write(address, &status::encode(&found, format, call.thread))?;
+    Ok(Answer::PassWithZero.into())
+}
+
 pub(super) fn stat(scheduler: &mut Scheduler, call: Call) -> Begun {
-    look_up(scheduler, call, libc::AT_FDCWD, call.pointer(0))
+    report(scheduler, call, &Name::of_path(call, 0), Format::Stat, call.argument(1))
+}
+
+pub(super) fn lstat(scheduler: &mut Scheduler, call: Call) -> Begun {
+    report(scheduler, call, &Name::of_path(call, libc::AT_SYMLINK_NOFOLLOW), Format::Stat, call.argument(1))
 }
 
 pub(super) fn fstat(scheduler: &mut Scheduler, call: Call) -> Begun {
-    look_up(scheduler, call, call.int(0), None)
+    report(scheduler, call, &Name::of_descriptor(call), Format::Stat, call.argument(1))
 }
 
-/// `newfstatat` and `statx`.
-pub(super) fn stat_at(scheduler: &mut Scheduler, call: Call) -> Begun {
-    look_up(scheduler, call, call.int(0), call.pointer(1))
+pub(super) fn newfstatat(scheduler: &mut Scheduler, call: Call) -> Begun {
+    report(scheduler, call, &Name::of_both(call, call.int(3)), Format::Stat, call.argument(2))
 }
 
-fn look_up(scheduler: &Scheduler, call: Call, folder: i32, name: Option<u64>) -> Begun {
-    if scheduler.is_harness(call.process) {
-        return Ok(Answer::Pass.into());
+pub(super) fn extended_stat(scheduler: &mut Scheduler, call: Call) -> Begun {
+    report(scheduler, call, &Name::of_both(call, call.int(2)), Format::Statx, call.argument(4))
+}
+
+/// Notes a call that changes only the status of a file. Programs show in this way that they are alive.
+fn touch(scheduler: &mut Scheduler, call: Call, name: &Name) -> Wait {
+    if let Some(status) = name.look_up(scheduler, call) {
+        scheduler.changes.entry(key(&status)).or_default().status = scheduler.clock.wall_time();
     }
-    let name = name.map(|address| call.read_text(address)).transpose()?;
-    // The real call reports what is wrong with the file.
-    let _ = set_time(scheduler, &call.reach(folder, &name.unwrap_or_default()));
-    Ok(Answer::Pass.into())
+    Answer::Pass.into()
 }
 
-fn set_time(scheduler: &Scheduler, path: &Path) -> std::io::Result<()> {
-    let status = path.metadata()?;
-    let is_own = status.dev() == scheduler.data.device && (status.is_file() || status.is_dir());
-    if is_own && (scheduler.data.created - LAG..=SystemTime::now()).contains(&status.modified()?) {
-        let now = SystemTime::UNIX_EPOCH + scheduler.clock.reading(libc::CLOCK_REALTIME);
-        File::open(path)?.set_times(FileTimes::new().set_modified(now).set_accessed(now))?;
-    }
-    Ok(())
+pub(super) fn chmod(scheduler: &mut Scheduler, call: Call) -> Begun {
+    Ok(touch(scheduler, call, &Name::of_path(call, 0)))
+}
+
+pub(super) fn fchmod(scheduler: &mut Scheduler, call: Call) -> Begun {
+    Ok(touch(scheduler, call, &Name::of_descriptor(call)))
+}
+
+/// `fchmodat` and `utimensat`.
+pub(super) fn touch_at(scheduler: &mut Scheduler, call: Call) -> Begun {
+    Ok(touch(scheduler, call, &Name::of_both(call, 0)))
 }
 
 /// Reserves no space. Servers reserve far more than a short run fills, and our files are in memory.

@@ -57,7 +57,12 @@ pub(super) fn futex(scheduler: &mut Scheduler, call: Call) -> Begun {
         libc::FUTEX_REQUEUE | libc::FUTEX_CMP_REQUEUE => {
             wake(scheduler, call, ALL_BITS, call.int(2), call.int(3))
         }
-        _ => unsupported("a futex with priority inheritance, or `FUTEX_WAKE_OP`"),
+        // The C library asks in this way whether the kernel has such locks. It needs no call while nobody
+        // waits.
+        libc::FUTEX_UNLOCK_PI if call.read_int(call.argument(0))? == 0 => {
+            Ok(Answer::Fail(Errno::PERM).into())
+        }
+        _ => unsupported("a contended lock with priority inheritance, or `FUTEX_WAKE_OP`"),
     }
 }
 

@@ -9,12 +9,13 @@ mod call;
 
 pub(crate) mod descriptors;
 mod environment;
-mod files;
+pub(crate) mod files;
 pub(crate) mod futex;
 mod guest;
 pub(crate) mod processes;
 pub(crate) mod signals;
 pub(crate) mod sockets;
+mod status;
 mod time;
 pub(crate) mod timers;
 
@@ -119,10 +120,14 @@ const TABLE: &[Entry] = &[
     entry(441, descriptors::epoll_pwait2),
     // Files.
     entry(4, files::stat),
-    entry(6, files::stat), // lstat
+    entry(6, files::lstat),
     entry(5, files::fstat),
-    entry(262, files::stat_at), // newfstatat
-    entry(332, files::stat_at), // statx
+    entry(262, files::newfstatat),
+    entry(332, files::extended_stat),
+    entry(90, files::chmod),
+    entry(91, files::fchmod),
+    entry(268, files::touch_at), // fchmodat
+    entry(280, files::touch_at), // utimensat
     entry(285, files::fallocate),
     // Time.
     entry(24, time::sched_yield),

@@ -12,11 +12,9 @@ use rustix::time::{Itimerspec, TimerfdTimerFlags, Timespec};
 
 use super::call::TimeFormat;
 use super::signals::Sent;
-use super::{Begun, Call, descriptors, returns, unsupported};
+use super::{Begun, Call, descriptors, returns};
 use crate::clock::{Clock, Deadline};
 use crate::{Obstacle, Scheduler, inspect};
-
-const CPU_TIMER: &str = "a timer that counts CPU time";
 
 /// The timers of all processes of a program.
 #[derive(Debug, Default)]
@@ -240,9 +238,11 @@ pub(super) fn getitimer(scheduler: &mut Scheduler, call: Call) -> Begun {
 
 pub(super) fn setitimer(scheduler: &mut Scheduler, call: Call) -> Begun {
     let new = call.pointer(1).map(|address| setting(call, address, TimeFormat::Timeval));
-    let new @ [_, time] = new.transpose()?.unwrap_or_default();
+    let new = new.transpose()?.unwrap_or_default();
+    // Computing takes no time, so a timer of CPU time never expires.
     if call.int(0) != libc::ITIMER_REAL {
-        return if time.is_zero() { super::take_turn(scheduler, call) } else { unsupported(CPU_TIMER) };
+        call.pointer(2).map(|old| call.write(old, &[0; size_of::<libc::itimerval>()])).transpose()?;
+        return returns(0);
     }
     let timer = scheduler.timers.alarm(call.process);
     timer.report(&scheduler.clock, call, call.pointer(2), TimeFormat::Timeval)?;
@@ -251,11 +251,11 @@ pub(super) fn setitimer(scheduler: &mut Scheduler, call: Call) -> Begun {
 }
 
 pub(super) fn timer_create(scheduler: &mut Scheduler, call: Call) -> Begun {
-    if matches!(call.int(0), ..0 | libc::CLOCK_PROCESS_CPUTIME_ID | libc::CLOCK_THREAD_CPUTIME_ID) {
-        return unsupported(CPU_TIMER);
-    }
+    let counts_cpu_time =
+        matches!(call.int(0), ..0 | libc::CLOCK_PROCESS_CPUTIME_ID | libc::CLOCK_THREAD_CPUTIME_ID);
     let id = scheduler.timers.last_id + 1;
     let notification = match call.pointer(1) {
+        _ if counts_cpu_time => None,
         Some(event) => notification(scheduler, call, event)?,
         None => Some(Notification { signal: libc::SIGALRM, thread: None, value: id as u64 }),
     };

@@ -11,13 +11,14 @@ use std::os::unix::process::{CommandExt, ExitStatusExt};
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, ExitStatus, Stdio};
 use std::sync::LazyLock;
-use std::time::{Duration, SystemTime};
+use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use rashomon_core::{DurationRange, Seed};
 use rashomon_linux::mount::path_of;
 use rashomon_process::subprocess::Subprocess;
 use rustix::net::{AddressFamily, Shutdown, SocketFlags, SocketType, shutdown, socketpair};
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
+use rustix::time::{ClockId, clock_gettime};
 
 use crate::network::Network;
 use crate::{Clocks, Obstacle, Progress, Scheduler, Streams, calls};
@@ -64,7 +65,9 @@ impl Host {
         let Rlimit { current, maximum } = getrlimit(Resource::Nofile);
         let current = current.map(|current| current.max(OPEN_FILES.min(maximum.unwrap_or(u64::MAX))));
         setrlimit(Resource::Nofile, Rlimit { current, maximum })?;
-        let created = SystemTime::now();
+        // The times of files come from this clock, which lags behind the exact one.
+        let created = UNIX_EPOCH
+            + Duration::try_from(clock_gettime(ClockId::RealtimeCoarse)).map_err(io::Error::other)?;
         let (own, other) =
             socketpair(AddressFamily::UNIX, SocketType::SEQPACKET, SocketFlags::CLOEXEC, None)?;
         // With a process group of its own, it does not get the Ctrl-C of a terminal.

@@ -77,6 +77,11 @@ impl Connection {
         !self.input.is_empty()
     }
 
+    /// Whether both sides have closed it, and this one first.
+    pub(super) fn is_in_time_wait(&self) -> bool {
+        self.protocol.socket().state() == State::TimeWait
+    }
+
     /// Takes a packet if there is one, and does all that is due.
     pub(super) fn advance(
         &mut self,

@@ -29,6 +29,8 @@ pub(crate) struct Machine {
     /// The sockets that are bound to each port, without those that a listener has accepted.
     pub(super) ports: BTreeMap<u16, Vec<SocketId>>,
     pub(super) connections: BTreeMap<Ends, SocketId>,
+    /// Until when the address of a connection stays in use, if this side has closed it first.
+    pub(super) time_waits: BTreeMap<SocketAddrV4, Duration>,
     last_port: u16,
 }
 
@@ -41,6 +43,7 @@ impl Machine {
             retries: RETRIES,
             ports: BTreeMap::new(),
             connections: BTreeMap::new(),
+            time_waits: BTreeMap::new(),
             last_port: 0,
         }
     }

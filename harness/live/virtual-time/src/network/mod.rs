@@ -39,6 +39,8 @@ use stack::{Ends, Protocol, Stack};
 
 /// For how many ended sockets a program can still ask. Nothing tells us when it closes them.
 const MAX_ENDED: usize = 16_384;
+/// How long Linux keeps the address of a closed connection.
+const TIME_WAIT: Duration = Duration::from_mins(1);
 /// The token of the first device in the poller. That of a socket is its id.
 const DEVICES: u64 = 1 << 63;
 
@@ -249,6 +251,9 @@ impl Network {
         let outcome = connection.advance(&mut self.stack, packet, context)?;
         if connection.is_blocked() && !std::mem::replace(&mut socket.awaits_room, true) {
             epoll::modify(&self.poller, &connection.end, EventData::new_u64(id.0), EVENTS | EventFlags::OUT)?;
+        }
+        if connection.is_in_time_wait() {
+            self.machines[machine.0].time_waits.insert(socket.local, now + TIME_WAIT);
         }
         let offer = socket.offer.take_if(|_| !connection.is_opening);
         match outcome {

@@ -63,6 +63,14 @@ impl Options {
         milliseconds.filter(|count| *count > 0).map(Duration::from_millis)
     }
 
+    /// How long a write may wait for room, if the program has limited that.
+    pub(crate) fn send_timeout(&self) -> Option<Duration> {
+        let [seconds, micros] = self.get(SOL_SOCKET, libc::SO_SNDTIMEO)?.as_chunks().0 else { return None };
+        let [seconds, micros] = [*seconds, *micros].map(u64::from_ne_bytes);
+        Some(Duration::from_secs(seconds).saturating_add(Duration::from_micros(micros)))
+            .filter(|time| !time.is_zero())
+    }
+
     pub(super) fn keepalive(&self) -> Option<Keepalive> {
         let positive = |name| self.number(IPPROTO_TCP, name).clamp(1, i16::MAX.into()).cast_unsigned();
         (self.number(SOL_SOCKET, libc::SO_KEEPALIVE) != 0).then(|| Keepalive {

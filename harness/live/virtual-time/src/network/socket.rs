@@ -46,6 +46,7 @@ pub(crate) struct Socket {
     pub(super) deadline: Option<Duration>,
     /// Whether an event says when the program has read something.
     pub(super) awaits_room: bool,
+    pub(crate) writes: u64,
 }
 
 #[derive(Debug)]
@@ -128,6 +129,7 @@ impl Network {
             offer: None,
             deadline: None,
             awaits_room: false,
+            writes: 0,
         };
         self.sockets.insert(id, socket);
         self.by_inode.insert(inode, id);
@@ -143,7 +145,30 @@ impl Network {
         Ok((id, other))
     }
 
-    pub(crate) fn bind(&mut self, id: SocketId, mut address: SocketAddrV4) -> Result<()> {
+    /// Binds a socket. Unless it reuses addresses, those of open and of recently closed connections are
+    /// taken.
+    pub(crate) fn bind_unless_recently_used(
+        &mut self,
+        id: SocketId,
+        address: SocketAddrV4,
+        now: Duration,
+    ) -> Result<()> {
+        let socket = &self.sockets[&id];
+        let machine = &self.machines[socket.machine.0];
+        let open = machine.connections.values().map(|other| self.sockets[other].local);
+        let closed = machine.time_waits.iter().filter(|(_, until)| **until > now).map(|(used, _)| *used);
+        let overlaps = |used: SocketAddrV4| {
+            used.port() == address.port() && (address.ip().is_unspecified() || used.ip() == address.ip())
+        };
+        let reuses = socket.options.reuses_address() || socket.options.reuses_port();
+        if !reuses && open.chain(closed).any(overlaps) {
+            Err(Errno::ADDRINUSE)
+        } else {
+            self.bind(id, address)
+        }
+    }
+
+    fn bind(&mut self, id: SocketId, mut address: SocketAddrV4) -> Result<()> {
         let socket = self.sockets.get_mut(&id).expect("the socket exists");
         let machine = &mut self.machines[socket.machine.0];
         if socket.local.port() != 0 || socket.phase() != Phase::Unused {

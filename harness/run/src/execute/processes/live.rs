@@ -100,11 +100,6 @@ pub(super) fn run(
         let name = &plan.system.name;
         let folder = folder.to_owned();
         let config = Config::named(name, parse_probe, plan.nodes, plan.seed, run, folder);
-        let policy = Policy { sessions: plan.system.sessions, ..Policy::default() };
-        let (policy, ready_timeout) = program.map_or((policy, config.ready_timeout), |program| {
-            let timeout = maelstrom.map_or(program.timeout, |client| client.timeout(&plan.workload));
-            (Policy::for_program(timeout, plan.retry_interval()), program.start_timeout)
-        });
         let is_real = settings.host.is_real();
         let disk = (is_real && program.is_some() && needs_own_disk(plan, &kinds)).then_some(plan.disk);
         let traps = match program {
@@ -129,8 +124,8 @@ pub(super) fn run(
                 .and_then(|left| Instant::now().checked_add(left.saturating_sub(SHUTDOWN))),
             copies_data: plan.measure.is_none(),
             first_read,
-            policy,
-            ready_timeout,
+            policy: policy(plan),
+            ready_timeout: program.map_or(config.ready_timeout, |program| program.start_timeout),
             crash_points: plan.nemesis.has_crash_points(),
             tracked_roles: tracked_roles(plan, &kinds, !settings.no_trace),
             defers_setup: plan.crashes_in_first_start(),
@@ -156,6 +151,14 @@ pub(super) fn run(
         remove_data(plan, &outcome.folder);
     }
     Ok(outcome)
+}
+
+fn policy(plan: &Plan) -> Policy {
+    let Some(program) = plan.system.kind.program() else {
+        return Policy { sessions: plan.system.sessions, ..Policy::default() };
+    };
+    let timeout = program.client.maelstrom().map_or(program.timeout, |client| client.timeout(&plan.workload));
+    Policy::for_program(timeout, plan.retry_interval())
 }
 
 /// A request that changes nothing, if the workload can send one before its first write.

@@ -8,7 +8,7 @@ pub(crate) mod tcp;
 use std::ffi::OsString;
 use std::net::{IpAddr, SocketAddr, SocketAddrV4};
 use std::os::fd::OwnedFd;
-use std::os::unix::fs::MetadataExt;
+use std::os::unix::fs::{FileTypeExt, MetadataExt};
 use std::path::Path;
 
 use rustix::io::Errno;
@@ -134,6 +134,9 @@ fn reach_path(scheduler: &Scheduler, call: Call, name: &[u8], answer: Answer) ->
     // Libraries try servers that they can do without, such as `uuidd`.
     if name.ends_with(CACHE) || !path.exists() {
         return Ok(Answer::Fail(Errno::NOENT).into());
+    }
+    if path.metadata().is_ok_and(|file| !file.file_type().is_socket()) {
+        return Ok(Answer::Fail(Errno::CONNREFUSED).into());
     }
     let name = String::from_utf8_lossy(name).into_owned();
     Err(Obstacle::ForeignSocket(name).into())

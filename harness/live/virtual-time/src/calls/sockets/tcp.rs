@@ -6,7 +6,7 @@ use std::os::fd::{AsFd, OwnedFd};
 use rashomon_process::guest::network_namespace;
 use rustix::fs::{FileType, OFlags, fcntl_getfl, fstat};
 use rustix::io::{Errno, Result, ioctl_fionbio, ioctl_fionread};
-use rustix::net::sockopt::socket_error;
+use rustix::net::sockopt::{Timeout, set_socket_timeout, socket_error, socket_timeout};
 
 use super::address::{self, Address};
 use crate::calls::descriptors::{Watch, await_input};
@@ -14,6 +14,9 @@ use crate::calls::{Begun, Call, Refusal, returns};
 use crate::network::{MachineId, Network, Phase, SocketId};
 use crate::threads::{Answer, Awaited, Interruption, Wait};
 use crate::{Obstacle, Scheduler};
+
+/// A Unix socket has room for few writes, however small they are. So the network takes them after this many.
+const MAX_WAITING_WRITES: u64 = 64;
 
 /// A call for a socket whose result is decided only when its thread has its turn.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -85,7 +88,8 @@ fn internet(address: &Address, error: Errno) -> Result<SocketAddrV4> {
 
 pub(super) fn bind(scheduler: &mut Scheduler, id: SocketId, address: &Address) -> Begun {
     scheduler.update_network()?;
-    scheduler.network().bind(id, internet(address, Errno::ADDRNOTAVAIL)?)?;
+    let (address, now) = (internet(address, Errno::ADDRNOTAVAIL)?, scheduler.clock.now());
+    scheduler.network().bind_unless_recently_used(id, address, now)?;
     returns(0)
 }
 
@@ -127,12 +131,26 @@ pub(super) fn connect(
         Phase::Connecting => Errno::ALREADY,
         Phase::Listening | Phase::Connected | Phase::Ended => return Ok(Answer::Fail(Errno::ISCONN).into()),
     };
-    Ok(if is_blocking { await_room(file, Completion::Connect) } else { Answer::Fail(progress).into() })
+    Ok(if is_blocking {
+        await_room(scheduler, id, file, Completion::Connect, progress)
+    } else {
+        Answer::Fail(progress).into()
+    })
 }
 
-fn await_room(file: OwnedFd, completion: Completion) -> Wait {
-    let wait = Wait::new(Awaited::Descriptors(vec![Watch::writable(file)]), None, Interruption::Restarts);
-    Wait { when_ready: Answer::Complete(completion), ..wait }
+/// Waits until a socket is writable. If it has a timeout for that, the call then fails with `late`.
+fn await_room(
+    scheduler: &mut Scheduler,
+    id: SocketId,
+    file: OwnedFd,
+    completion: Completion,
+    late: Errno,
+) -> Wait {
+    let timeout = scheduler.network().socket(id).options.send_timeout();
+    let interruption = if timeout.is_some() { Interruption::Fails } else { Interruption::Restarts };
+    let deadline = timeout.map(|time| scheduler.clock.after(time));
+    let wait = Wait::new(Awaited::Descriptors(vec![Watch::writable(file)]), deadline, interruption);
+    Wait { at_deadline: Answer::Fail(late), when_ready: Answer::Complete(completion), ..wait }
 }
 
 pub(in crate::calls) fn accept(scheduler: &mut Scheduler, call: Call) -> Begun {
@@ -169,10 +187,17 @@ pub(in crate::calls) fn write(scheduler: &mut Scheduler, id: SocketId, file: Own
         return Ok(Answer::Fail(error).into());
     }
     let may_wait = flags & libc::MSG_DONTWAIT == 0 && is_blocking(&file)?;
+    let writes = &mut scheduler.network().socket(id).writes;
+    *writes += 1;
+    if writes.is_multiple_of(MAX_WAITING_WRITES) {
+        scheduler.update_network()?;
+    }
     Ok(match scheduler.network().socket(id).phase() {
         Phase::Unused | Phase::Listening => Answer::Fail(Errno::PIPE).into(),
         Phase::Connecting if !may_wait => Answer::Fail(Errno::AGAIN).into(),
-        Phase::Connecting | Phase::Connected if may_wait => await_room(file, Completion::Write(id)),
+        Phase::Connecting | Phase::Connected if may_wait => {
+            await_room(scheduler, id, file, Completion::Write(id), Errno::AGAIN)
+        }
         Phase::Connecting | Phase::Connected | Phase::Ended => Answer::Pass.into(),
     })
 }
@@ -211,6 +236,8 @@ pub(in crate::calls) fn complete(
             if let Some(peer) = socket.peer.filter(|_| call.pointer(1).is_some()) {
                 address::report(call, 1, &address::encode(peer, socket.is_ipv6))?;
             }
+            // The Unix socket keeps this option.
+            set_socket_timeout(&accepted, Timeout::Recv, socket_timeout(&file, Timeout::Recv)?)?;
             hand_over(scheduler, call, &accepted, flags)?
         }
         Completion::Connect => take_error(scheduler, id, &file)?.map_or(Answer::Return(0), Answer::Fail),
