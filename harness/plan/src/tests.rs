@@ -284,14 +284,9 @@ fn a_program_gets_the_faults_that_it_promises_to_survive_and_none_is_dropped_sil
     std::fs::write(&path, text).unwrap();
     let plan = |variant: &str, nodes, list| {
         let system = Some(format!("{}{variant}", path.display()));
-        let flags = PlanFile {
-            system,
-            nodes: Some(nodes),
-            fabric: Some(FabricKind::Loopback),
-            ..PlanFile::default()
-        };
+        let flags = PlanFile { system, nodes: Some(nodes), ..PlanFile::default() };
         let request = Request::new(flags).with_faults(Some(parse_kinds(list, &[]).unwrap()), None);
-        request.on(Environment::Simulation, capable_machine()).resolve(1).map_err(|error| error.to_string())
+        request.on(Environment::Processes, capable_machine()).resolve(1).map_err(|error| error.to_string())
     };
     assert!(!plan("", 3, "all").unwrap().kinds().contains(&FaultKind::Wipe));
     assert!(plan("", 3, "all,wipe").unwrap().kinds().contains(&FaultKind::Wipe));

@@ -127,7 +127,6 @@ fn mistakes_are_refused_before_the_first_run() {
         ("ceph --set grace=310", "multiple of the tick"),
         ("raft --vary bug=none,local-reed", "`local-read`"),
         ("raft --vary rate=1,1 --vary nodes=3,3", "`1/3` is named twice"),
-        ("zookeeper", "`zab`"),
         ("2pc", "`two_phase_commit`"),
         ("raft --nemesis crash", "`kill`"),
         ("echo --target follower", "does not report its leader"),

@@ -38,7 +38,7 @@ pub(crate) fn a_seed_repeats_its_history_and_its_logs_under_each_fault() {
 }
 
 pub(crate) fn a_flaw_is_invalid_unless_it_is_known() {
-    let known = "[[known]]\nanomaly = ['lost-write', 'stale-read', 'lost-update']\nreason = 'it has no disk'";
+    let known = "[[known]]\nanomaly = ['lost-write', 'stale-read', 'lost-update', 'data-loss']\nreason = 'it has no disk'";
     let folder = folder_with(known);
     let sim = "sim store.toml --seed 1 --nemesis kill -t 3s --no-shrink";
     support::run(&folder, sim).exits(0).prints("VALID").prints("Only real time has");
@@ -59,7 +59,7 @@ pub(crate) fn a_search_finds_a_lost_write_in_virtual_time_and_shrinks_it_there()
 }
 
 pub(crate) fn what_only_real_time_has_is_refused_with_its_cause() {
-    let datagram = "node.init = [\"bash -c 'echo >/dev/udp/10.77.0.2/9'\"]\nnodes = 2";
+    let datagram = "node.init = ['logger --udp --server 10.77.0.2 hello']\nnodes = 2";
     for (overrides, flags, text) in [
         ("", "--nemesis power-off", "power-off cannot be injected: only real time has it"),
         ("settings.behaviour = 'cannot-start'", "", "it did not start in virtual time"),

@@ -7,9 +7,10 @@ use std::time::Duration;
 use rashomon_core::generator::Invocation;
 use rashomon_core::recovery::SampleResult;
 use rashomon_core::{
-    ActiveClock, JobsDone, Kind, NodeId, ProcessExit, ReasonKind, Stall, StallSource, Stalls, Time, Value,
+    ActiveClock, DiskKind, JobsDone, Kind, NodeId, ProcessExit, ReasonKind, Stall, StallSource, Stalls, Time,
+    Value,
 };
-use rashomon_plan::{Environment, Plan, Request, parse};
+use rashomon_plan::{Environment, Machine, Plan, Request, parse};
 use rashomon_workloads::Workload;
 
 use super::clients::pool::Open;
@@ -37,13 +38,20 @@ pub(super) fn program_with_roles(workload: &str, keys: &str, fields: &str) -> Pl
     let file = tempfile::Builder::new().suffix(".toml").tempfile().unwrap();
     let text = format!("name = 'fake'\nworkloads = ['{workload}']\n{keys}\n[client.stdio]");
     std::fs::write(&file, text).unwrap();
-    let text =
-        format!(r#"{{"version":1,"system":"{}","fabric":"loopback",{fields}}}"#, file.path().display());
+    let text = format!(r#"{{"version":1,"system":"{}",{fields}}}"#, file.path().display());
     crate::register_systems();
-    Request::new(parse("test", &text).unwrap())
-        .on(Environment::Simulation, crate::LOCAL_MACHINE)
-        .resolve_or(1)
-        .unwrap()
+    // No process starts, so the plan must not depend on what this machine allows.
+    let machine = Machine {
+        check_tun: |_| Ok(()),
+        best_disk: DiskKind::default,
+        check_disk: |_| Ok(()),
+        check_slow_disks: || Ok(()),
+        check_threads: || Ok(()),
+        check_clocks: || Ok(()),
+        holdable_calls: Vec::new,
+        ..crate::LOCAL_MACHINE
+    };
+    Request::new(parse("test", &text).unwrap()).on(Environment::Processes, machine).resolve_or(1).unwrap()
 }
 
 /// The workload of a plan. It is never dropped, so that a test can return the parts that borrow it.

@@ -20,6 +20,7 @@ pub(crate) struct Account {
     reads_all: bool,
     /// Whether only the program sees these ids. That is so in the virtual time of an ordinary user, who is
     /// root there and has no other ids.
+    #[serde(default)]
     is_pose: bool,
 }
 
