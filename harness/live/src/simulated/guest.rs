@@ -119,7 +119,7 @@ impl Guest {
         .into())
     }
 
-    /// The guest's side of [`Guest::run`]: returns the order, and sets `interrupted` when it is told to.
+    /// The guest's side of [`Guest::run`]: returns the order, and sets `interrupted` on request.
     pub fn take_order(interrupted: &'static AtomicBool) -> io::Result<Vec<u8>> {
         let file = Path::new(FOLDER).join(ORDER);
         let order = fs::read(&file)?;

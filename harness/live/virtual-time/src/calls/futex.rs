@@ -57,7 +57,7 @@ pub(super) fn futex(scheduler: &mut Scheduler, call: Call) -> Begun {
         libc::FUTEX_REQUEUE | libc::FUTEX_CMP_REQUEUE => {
             wake(scheduler, call, ALL_BITS, call.int(2), call.int(3))
         }
-        // The C library asks in this way whether the kernel has such locks. It needs no call while nobody
+        // The C library asks in this way whether the kernel has such locks. It needs no call while no thread
         // waits.
         libc::FUTEX_UNLOCK_PI if call.read_int(call.argument(0))? == 0 => {
             Ok(Answer::Fail(Errno::PERM).into())

@@ -44,7 +44,7 @@ pub(super) struct Context<'a> {
     pub(super) now: Duration,
     pub(super) options: &'a Options,
     /// How long the machine retransmits a packet before it gives up.
-    pub(super) patience: Duration,
+    pub(super) retry_limit: Duration,
 }
 
 /// What has become of a connection.
@@ -206,11 +206,11 @@ impl Connection {
     }
 
     /// When the connection gives up, unless the peer answers.
-    fn expiry(&self, Context { options, patience, .. }: Context<'_>) -> Option<Duration> {
+    fn expiry(&self, Context { options, retry_limit, .. }: Context<'_>) -> Option<Duration> {
         let silence = match self.protocol.socket().state() {
             State::Closed | State::TimeWait => None,
             _ if self.is_opening => Some(options.user_timeout().unwrap_or(OPENING)),
-            _ if self.awaits_answer() => Some(options.user_timeout().unwrap_or(patience)),
+            _ if self.awaits_answer() => Some(options.user_timeout().unwrap_or(retry_limit)),
             _ if self.is_orphan => Some(ORPHAN),
             _ => options.keepalive().map(|keepalive| keepalive.idle + keepalive.interval * keepalive.probes),
         };

@@ -96,7 +96,7 @@ impl Machine {
     }
 
     /// How long Linux retransmits a packet. The pause doubles from 200 ms, up to two minutes.
-    pub(super) fn patience(&self) -> Duration {
+    pub(super) fn retry_limit(&self) -> Duration {
         let pause =
             |retry: u16| (Duration::from_millis(200) * (1 << retry.min(10))).min(Duration::from_mins(2));
         (0..=self.retries).map(pause).sum()

@@ -37,7 +37,7 @@ use socket::{EVENTS, Role};
 pub(crate) use socket::{Phase, Socket};
 use stack::{Ends, Protocol, Stack};
 
-/// For how many ended sockets a program can still ask. Nothing tells us when it closes them.
+/// For how many ended sockets a program can still ask. No event reports their close.
 const MAX_ENDED: usize = 16_384;
 /// How long Linux keeps the address of a closed connection.
 const TIME_WAIT: Duration = Duration::from_mins(1);
@@ -247,7 +247,7 @@ impl Network {
         let Role::Connection(connection) = &mut socket.role else { return Ok(()) };
         let machine = socket.machine;
         let context =
-            Context { now, options: &socket.options, patience: self.machines[machine.0].patience() };
+            Context { now, options: &socket.options, retry_limit: self.machines[machine.0].retry_limit() };
         let outcome = connection.advance(&mut self.stack, packet, context)?;
         if connection.is_blocked() && !std::mem::replace(&mut socket.awaits_room, true) {
             epoll::modify(&self.poller, &connection.end, EventData::new_u64(id.0), EVENTS | EventFlags::OUT)?;
